@@ -180,6 +180,8 @@ export interface ClusterOptionsInput extends Omit<ClusterOptions, 'secret' | 'me
 export interface ResolvedClusterOptions extends ResolvedSessionsOptions {
   readonly channel: ChannelOptions
   readonly replication: ReplicaOptionsInput
+  /** Whether the application has set `replication.unpackedRecordsMax`, which then replaces the bound in bytes. */
+  readonly hasOwnUnpackedMax?: boolean
   readonly users: LoginPolicy
   /** Undefined: clients stay where they are. */
   readonly rebalance: Required<RebalanceOptions> | undefined
@@ -274,6 +276,7 @@ export function resolveClusterOptions(
       interceptors: interceptors ?? [dispatch(), tcpFailureDetector()],
     },
     replication: resolveReplicaOptions(remembering),
+    ...(replication?.unpackedRecordsMax !== undefined && { hasOwnUnpackedMax: true }),
     ...spread,
     ...(mode !== 'client' && resolvePersist(persist, sessions, mode === 'standalone')),
     users: resolveLoginPolicy(users, 'users.'),

@@ -1,6 +1,6 @@
 import type { AdminParts } from '../admin/admin-host.js'
 import { EmbeddedBackend } from '../backends/embedded/embedded-backend.js'
-import { limitsOf } from '../backends/embedded/limit/limit-options.js'
+import { limitsOf, objectBytesMaxOf } from '../backends/embedded/limit/limit-options.js'
 import { SessionLimit } from '../backends/embedded/limit/session-limit.js'
 import type { Clock, Runtime } from '../base/runtime/runtime.js'
 import { sleep } from '../base/runtime/time-limit.js'
@@ -43,6 +43,7 @@ const LAST_CHANGES_MS = 100
 interface BackendParts
   extends Omit<BackendContext, 'localIndex' | 'endedBefore' | 'endedById' | 'codec' | 'sessions' | 'ackTimeoutMs'> {
   readonly replication: ResolvedClusterOptions['replication']
+  readonly objectBytesMax: number
   readonly storage: MemberStorage | undefined
   readonly records: UserRecords
   readonly ids: IdIndex
@@ -79,7 +80,9 @@ export class SessionLayer {
     const { collecting, placement, replication, codec = OWN_CODEC } = options
     const outbox = collecting && new Outbox(clock, collecting)
     const storage = options.storage?.open(clock)
-    const base = { clock, random, channel, replication, storage, isLeaving }
+    const limits = limitsOf(options.limit, memoryLimits)
+    const objectBytesMax = options.hasOwnUnpackedMax ? Infinity : objectBytesMaxOf(limits)
+    const base = { clock, random, channel, replication, objectBytesMax, storage, isLeaving }
     const replicated = new ReplicatedRecords({
       ...base,
       // With partitions, only sign-ons and the like are fully replicated. They are sent at once.
@@ -105,7 +108,6 @@ export class SessionLayer {
     const isStandalone = options.mode === 'standalone'
     this.#history = new IdHistory({ clock, seed, channel, ack, isStandalone, store, onChange, backend, keyOf })
     if (topology.kind !== 'external') {
-      const limits = limitsOf(options.limit, memoryLimits)
       this.limit = new SessionLimit({
         ...options.limit,
         clock,

@@ -5,6 +5,8 @@ export interface Due {
 
 /** How many outdated entries can stay in addition to one for each row. */
 const STALE_MAX = 4_096
+/** Above that, each new entry has about this many others checked. All at once would block the event loop. */
+const CLEANED_AT_ONCE = 64
 
 /**
  * Finds objects whose time has come. An object can only be moved to an earlier time. It is known by its row, a whole
@@ -24,6 +26,8 @@ export class TimerWheel {
   #first = Infinity
   /** Place in the list of the next slot. */
   #position = 0
+  /** The slots that the running search for outdated entries has not reached yet. */
+  #toClean: number[] = []
 
   /** `of` returns the object in a row. `count` returns how many rows are in use. */
   constructor(slotMs: number, of: (row: number) => Due | undefined, count: () => number) {
@@ -46,7 +50,9 @@ export class TimerWheel {
     const rows = this.#slots.get(slot)
     if (rows === undefined) this.#slots.set(slot, [row])
     else rows.push(row)
-    if (++this.#entries > 2 * this.#count() + STALE_MAX) this.#clean()
+    if (++this.#entries > 2 * this.#count() + STALE_MAX && this.#toClean.length === 0)
+      this.#toClean = [...this.#slots.keys()]
+    if (this.#toClean.length > 0) this.#clean()
   }
 
   /** Whether `take` may return something. */
@@ -87,11 +93,13 @@ export class TimerWheel {
   }
 
   #clean(): void {
-    this.#entries = 0
-    this.#position = 0
-    for (const [slot, rows] of this.#slots) {
+    for (let checked = 0; checked < CLEANED_AT_ONCE && this.#toClean.length > 0; ) {
+      const slot = this.#toClean.pop()!
+      const rows = this.#slots.get(slot) ?? []
+      checked += rows.length
+      if (slot === this.#next) this.#position = 0
       const kept = [...new Set(rows)].filter(row => this.#of(row)?.dueSlot === slot)
-      this.#entries += kept.length
+      this.#entries -= rows.length - kept.length
       if (kept.length === 0) this.#slots.delete(slot)
       else this.#slots.set(slot, kept)
     }

@@ -127,6 +127,21 @@ export class FieldReader {
     return this.#at + length
   }
 
+  /** Skips the next bytes if they repeat those between `start` and `end`. Returns whether they do. */
+  skipRepeated(start: number, end: number): boolean {
+    const bytes = this.#bytes
+    let at = this.#at
+    if (end - start > this.#length - at) return false
+    for (let from = start; from < end; from++) if (bytes[at++] !== bytes[from]) return false
+    this.#at = at
+    return true
+  }
+
+  /** Goes back to an earlier place between two fields. */
+  rewind(at: number): void {
+    this.#at = at
+  }
+
   /** Skips a field that this version does not know. */
   skip(): void {
     if (this.#wire === 2) this.#advance(this.#lengthOf())

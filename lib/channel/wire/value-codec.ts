@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { Packr, Unpackr } from 'msgpackr'
 import { ProtocolError } from '../../base/errors.js'
+import { BUFFER } from './text.js'
 import { type Field, fieldsIn, restoreFields, unwrapFields, wrapFields } from './value-fields.js'
 import { memoryFor } from './value-memory.js'
 import { IS_SANDBOXED, inOwnRealm } from './value-realm.js'
@@ -41,12 +42,6 @@ const FIX_NUMBER_END = 0x40
 const UINT_8 = 0xcc
 /** MessagePack's first byte of up to 255 bytes. The next two first bytes are for longer lengths, as for strings. */
 const BIN_8 = 0xc4
-/** These methods of Buffer work with any Uint8Array. */
-const { utf8Slice, utf8Write, latin1Write } = Buffer.prototype as unknown as {
-  utf8Slice: (this: Uint8Array, start: number, end: number) => string
-  utf8Write: (this: Uint8Array, text: string, at: number, length: number) => number
-  latin1Write: (this: Uint8Array, text: string, at: number, length: number) => number
-}
 /** msgpackr renames a property `__proto__` to this when it decodes an object. */
 const RENAMED = '__proto_'
 const NAME: Buffer = Buffer.from('__proto__')
@@ -101,8 +96,8 @@ function packText(text: string): Uint8Array {
   if (length < 32) bytes[0] = FIX_STR | length
   else at = writeHead(bytes, STR_8, length)
   // If the string has as many bytes as characters, it is ASCII.
-  if (length === text.length) latin1Write.call(bytes, text, at, length)
-  else utf8Write.call(bytes, text, at, length)
+  if (length === text.length) BUFFER.latin1Write.call(bytes, text, at, length)
+  else BUFFER.utf8Write.call(bytes, text, at, length)
   return bytes
 }
 
@@ -183,7 +178,7 @@ function decodePlain(bytes: Uint8Array): string | number | undefined {
 }
 
 function textIn(bytes: Uint8Array, start: number): string {
-  return utf8Slice.call(bytes, start, bytes.length)
+  return BUFFER.utf8Slice.call(bytes, start, bytes.length)
 }
 
 /**

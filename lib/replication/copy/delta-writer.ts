@@ -34,6 +34,7 @@ export class DeltaWriter {
 
   /** Returns undefined if the record is not here or has expired. @throws {MessageTooLargeError} */
   write(key: RecordKey, writes: AttributeWrites, send?: WriteOptions): IssuedDelta | undefined {
+    this.#copy.records.pack()
     const record = this.#copy.visible(key)
     if (record === undefined) return undefined
     const all = SmallMap.of(writes)
@@ -75,7 +76,8 @@ export class DeltaWriter {
   ): IssuedDelta {
     const { env, clock, records } = this.#copy
     // First, because a failed read of the disk must not use up a number.
-    const deps = records.get(key)?.context ?? NO_CONTEXT
+    const isOnlyRead = kind === 'invalidate' && !records.isPassivated(key)
+    const deps = (isOnlyRead ? records.recordView(key) : records.get(key))?.context ?? NO_CONTEXT
     const stamp = clock.stamp(env.clusterTime(), this.#origin(), ++this.#copy.issued)
     const delta: Delta =
       more === undefined ? { kind, key, stamp, deps, writes } : { kind, key, stamp, deps, writes, ...more }

@@ -17,7 +17,7 @@ import { ReplicaCounters } from '../model/stats.js'
 import { BucketIndex, bucketOf } from '../records/bucket-index.js'
 import { BucketedMap } from '../records/bucketed-map.js'
 import type { PackedRecord } from '../records/packed-record.js'
-import { ReplicaRecord } from '../records/record.js'
+import { type AccessedRecord, type RecordOutline, ReplicaRecord } from '../records/record.js'
 import type { RecordSummary } from '../records/record-reader.js'
 import { RecordTable } from '../records/record-table.js'
 import { DeferredDeltas } from './deferred-deltas.js'
@@ -307,7 +307,9 @@ export class LocalCopy implements LimitedCopy {
   ageOf({ wallMs }: HybridTime, record?: Pick<RecordView, 'number'>): number {
     if (this.#clusterMs - wallMs < this.options.tickMs) return 0
     const nowMs = this.env.clusterTime() - (this.env.heartbeats?.clockLeadMs ?? 0)
-    return provenAgeMs(nowMs - wallMs, record && maxInactiveMs(record))
+    const ageMs = nowMs - wallMs
+    // An old stamp needs no idle limit, for which a packed record would have to be searched.
+    return provenAgeMs(ageMs) || provenAgeMs(ageMs, record && maxInactiveMs(record))
   }
 
   /** Call in every tick and after a stall, because the group's clock may have been set back or have run on. */
@@ -333,8 +335,13 @@ export class LocalCopy implements LimitedCopy {
   }
 
   /** Like `visible`, but does not unpack the record. Use the result at once. */
-  recordView(key: RecordKey): RecordView | undefined {
+  recordView(key: RecordKey): RecordOutline | undefined {
     return this.expired.has(key) ? undefined : this.records.recordView(key)
+  }
+
+  /** Like `recordView`, to note an access. */
+  forAccess(key: RecordKey): AccessedRecord | undefined {
+    return this.expired.has(key) ? undefined : this.records.forAccess(key)
   }
 
   /** Whether a record is held that this origin created, including expired ones. */
@@ -343,7 +350,7 @@ export class LocalCopy implements LimitedCopy {
   }
 
   /** Gives the last access of a record a stamp of this member later than `above`, unless that is too far ahead. */
-  restamp(record: ReplicaRecord, above: AccessStamp): void {
+  restamp(record: AccessedRecord, above: AccessStamp): void {
     const clusterMs = this.env.clusterTime()
     if (this.clock.isAhead(above, clusterMs)) return
     this.clock.observe(above)
@@ -424,14 +431,15 @@ export class LocalCopy implements LimitedCopy {
 
   /** Removes a record if it is here. Emits the removal, unless it had expired. `last` are final attributes for them. */
   remove(key: RecordKey, reason: RemovalReason, cause: 'local' | 'remote', last?: AttributeWrites): void {
-    const record = this.records.peek(key)
-    if (record === undefined) return
+    const hash = this.records.hash(key)
+    if (hash === undefined) return
+    const shown = this.expired.delete(key) ? undefined : this.records.attributes(key)
     this.records.delete(key)
     this.altered(key)
     this.#count(creationDot(key).origin, -1)
-    if (this.expired.delete(key)) return
-    this.buckets.remove(record.bucket, record.hash)
-    const before = shownLast(record, last)
+    if (shown === undefined) return
+    this.buckets.remove(bucketOf(key), hash)
+    const before = shownLast(shown, last)
     this.emit({ kind: 'removed', key, cause, names: [], reason, before })
   }
 
@@ -486,9 +494,12 @@ export class LocalCopy implements LimitedCopy {
 }
 
 /** The attributes that a removed record last had. */
-function shownLast(record: ReplicaRecord, last: AttributeWrites | undefined): ReadonlyMap<string, Uint8Array> {
-  if (last === undefined || last.size === 0) return record.live()
-  const before = new Map(record.live())
+function shownLast(
+  shown: ReadonlyMap<string, Uint8Array>,
+  last: AttributeWrites | undefined,
+): ReadonlyMap<string, Uint8Array> {
+  if (last === undefined || last.size === 0) return shown
+  const before = new Map(shown)
   for (const [name, value] of last) if (value !== undefined) before.set(name, value)
   return before
 }

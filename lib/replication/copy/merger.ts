@@ -8,7 +8,7 @@ import { type AttributeWrites, maxInactiveMs } from '../model/record-store.js'
 import type { SeenSet } from '../model/seen-set.js'
 import { type AccessStamp, compareAccess, type Dot, NEVER } from '../model/stamp.js'
 import { PackedRecord } from '../records/packed-record.js'
-import type { ReplicaRecord } from '../records/record.js'
+import { noteAccess, type ReplicaRecord } from '../records/record.js'
 import type { LocalCopy } from './local-copy.js'
 import type { RepeatedRemovals } from './repeated-removals.js'
 
@@ -56,7 +56,7 @@ export class Merger {
 
   #invalidate(delta: Delta, cause: 'local' | 'remote', message: readonly Uint8Array[] | undefined): Applied {
     const copy = this.#copy
-    const record = copy.records.peek(delta.key)
+    const record = copy.records.recordView(delta.key)
     const beaten = record !== undefined && compareAccess(record.access, delta.stamp) > 0
     this.#finish(delta, message)
     if (beaten && !copy.options.rules.absorbingInvalidate) return 'done'
@@ -184,12 +184,13 @@ export class Merger {
   /** Removes a record that the donor of a state transfer has removed. `seen` is the donor's seen-set. */
   drop(key: RecordKey, seen: SeenSet, closedOriginsDiffer: boolean): void {
     const copy = this.#copy
-    const record = copy.records.peek(key)
-    if (record === undefined) return
+    const context = copy.records.recordView(key)?.context
+    if (context === undefined) return
+    const isExpired = copy.expired.has(key)
     copy.counters.removedByAbsence++
     copy.unannouncedRemovals++
     copy.remove(key, 'invalidated', 'remote')
-    if (!record.isExpired) this.#repeatRemovalIfUnknown(key, record.context, seen, closedOriginsDiffer)
+    if (!isExpired) this.#repeatRemovalIfUnknown(key, context, seen, closedOriginsDiffer)
   }
 
   /**
@@ -218,8 +219,10 @@ export class Merger {
   /** Notes an access that came without a delta. An expired record stays hidden: the member that accessed it will object. */
   use(key: RecordKey, access: AccessStamp, ageMs: number): boolean {
     const copy = this.#copy
-    const record = copy.visible(key)
-    if (record?.use(access, Math.max(ageMs, copy.ageOf(access, record)), copy.idleClock.now()) !== true) return false
+    const record = copy.forAccess(key)
+    if (record === undefined) return false
+    const idleMs = Math.max(ageMs, copy.ageOf(access, record))
+    if (!noteAccess(record, access, copy.idleClock.now() - idleMs)) return false
     copy.altered(key)
     return true
   }

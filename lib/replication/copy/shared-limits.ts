@@ -1,5 +1,5 @@
 import type { ReplicaOptions } from '../model/options.js'
-import { TableMemory } from '../records/record-table.js'
+import { TableMemory } from '../records/table-memory.js'
 import { RecentDeltas } from './recent-deltas.js'
 
 /** What a copy counts for the limits of its process. */
@@ -17,10 +17,12 @@ export interface LimitedCopy {
 /** Counts what several copies of one process use, so that a limit holds for all of them together. */
 export class SharedLimits {
   readonly recentDeltas: RecentDeltas
-  readonly records: TableMemory = new TableMemory()
+  readonly records: TableMemory
   readonly #copies = new Set<LimitedCopy>()
 
-  constructor({ ringBytes }: Pick<ReplicaOptions, 'ringBytes'>) {
+  /** `objectBytesMax`: see `TableMemory`. */
+  constructor({ ringBytes }: Pick<ReplicaOptions, 'ringBytes'>, objectBytesMax?: number) {
+    this.records = new TableMemory(objectBytesMax)
     this.recentDeltas = new RecentDeltas(ringBytes)
   }
 

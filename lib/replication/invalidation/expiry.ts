@@ -7,10 +7,13 @@ import type { CheckEntry, TouchEntry } from '../messages/messages.js'
 import type { RecordKey } from '../model/record-key.js'
 import { maxInactiveMs, type RecordView } from '../model/record-store.js'
 import { type AccessStamp, compareAccess } from '../model/stamp.js'
-import type { ReplicaRecord } from '../records/record.js'
+import type { AccessedRecord, RecordOutline } from '../records/record.js'
 import type { Touches } from './touches.js'
 
 const SLOT_MS = 100
+/** Records that are due after more than an hour share wide slots, because a slot for each of them would fill the heap. */
+const FAR_MS = 3_600_000
+const WIDE_SLOT_MS = 600_000
 /** Limits for the number of records in one request. Live writes wait while members work on it. */
 const ROUND_MIN = 10
 const ROUND_MAX = 500
@@ -91,10 +94,7 @@ export class Expiry {
     const { records } = copy
     this.#wheel = new TimerWheel(
       SLOT_MS,
-      row => {
-        const key = records.keyAt(row)
-        return key === undefined ? undefined : records.recordView(key)
-      },
+      row => records.viewAt(row),
       () => records.size,
     )
   }
@@ -109,7 +109,7 @@ export class Expiry {
     if (record === undefined) return
     const idleLimitMs = maxInactiveMs(record)
     if (idleLimitMs === undefined) record.dueSlot = 0
-    else this.#wheel.file(this.#copy.records.row(key), record, this.#dueMs(record, idleLimitMs))
+    else this.#fileAt(key, this.#dueMs(record, idleLimitMs), record)
   }
 
   /**
@@ -166,9 +166,9 @@ export class Expiry {
     if (peer !== undefined) peer.expiringAtMs = this.#copy.idleClock.now()
     const later: TouchEntry[] = []
     for (const { key, access } of entries) {
-      const known = this.#copy.records.peek(key)
+      const known = this.#copy.records.recordView(key)
       const record = known !== undefined && this.#isMisjudged(known, access) ? this.#restamped(key, access) : known
-      if (record !== undefined && compareAccess(record.access, access) > 0) later.push(this.#touches.entry(record))
+      if (record !== undefined && compareAccess(record.access, access) > 0) later.push(this.#touches.entry(key, record))
     }
     this.#copy.env.send([from], { kind: 'checked', round, later })
   }
@@ -177,15 +177,15 @@ export class Expiry {
    * Whether a record was accessed here too recently to expire, although its stamp is not later than `judged`: the clock of
    * the other member is ahead, or the two were cut off from each other.
    */
-  #isMisjudged(record: ReplicaRecord, judged: AccessStamp): boolean {
+  #isMisjudged(record: RecordOutline, judged: AccessStamp): boolean {
     const idleLimitMs = maxInactiveMs(record)
     const isRecent = idleLimitMs !== undefined && this.#copy.idleClock.now() - record.usedAtMs < idleLimitMs
     return isRecent && compareAccess(record.access, judged) <= 0
   }
 
   /** Gives the last access of a record a stamp later than `above`. */
-  #restamped(key: RecordKey, above: AccessStamp): ReplicaRecord | undefined {
-    const record = this.#copy.visible(key)
+  #restamped(key: RecordKey, above: AccessStamp): AccessedRecord | undefined {
+    const record = this.#copy.forAccess(key)
     if (record !== undefined) this.#copy.restamp(record, above)
     return record
   }
@@ -234,7 +234,7 @@ export class Expiry {
     const idleLimitMs = view === undefined ? undefined : maxInactiveMs(view)
     if (view === undefined || idleLimitMs === undefined) return undefined
     const dueMs = this.#dueMs(view, idleLimitMs)
-    const access = now < dueMs ? undefined : this.#copy.records.peek(key)?.access
+    const access = now < dueMs ? undefined : view.access
     if (access === undefined) {
       this.#fileAt(key, dueMs)
       return undefined
@@ -330,8 +330,9 @@ export class Expiry {
     this.#roundMax = Math.max(Math.floor(this.#roundMax / 2), ROUND_MIN)
   }
 
-  #fileAt(key: RecordKey, atMs: number): void {
-    const record = this.#copy.recordView(key)
-    if (record !== undefined) this.#wheel.file(this.#copy.records.row(key), record, atMs)
+  /** A record in a wide slot is checked early, and then filed for its exact time. */
+  #fileAt(key: RecordKey, atMs: number, record: RecordView | undefined = this.#copy.recordView(key)): void {
+    const earlyMs = atMs - this.#copy.idleClock.recent > FAR_MS ? atMs % WIDE_SLOT_MS : 0
+    if (record !== undefined) this.#wheel.file(this.#copy.records.row(key), record, atMs - earlyMs)
   }
 }

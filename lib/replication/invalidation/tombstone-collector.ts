@@ -75,7 +75,7 @@ export class TombstoneCollector {
 
   /** Whether all members have seen every delta of the record, including the expiry. */
   #isSettled(key: RecordKey, owners: readonly Peer[]): boolean {
-    const { context } = this.#copy.records.peek(key)!
+    const { context } = this.#copy.records.recordView(key)!
     return context.every(([origin, seq]) => allSaw(owners, origin, seq))
   }
 }

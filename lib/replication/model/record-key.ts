@@ -35,11 +35,26 @@ export function creationDot(key: RecordKey): Dot {
   return { origin: key.slice(0, cut), seq: Number(key.slice(cut + 1)) }
 }
 
+/** Each index of a new record asks for its origin. */
+let asked = { key: '', origin: '' }
+
+/** The origin of the delta that created a record. Equal origins in a row are the same string, which a Map need not hash again. */
+export function originOf(key: RecordKey): MemberId {
+  if (key === asked.key) return asked.origin
+  const origin = key.slice(0, separatorOf(key))
+  asked = { key, origin: origin === asked.origin ? asked.origin : origin }
+  return asked.origin
+}
+
 /** The number behind the last `#` of a key. */
 export function seqOf(key: RecordKey): number {
+  return seqFrom(key, separatorOf(key) + 1)
+}
+
+function separatorOf(key: RecordKey): number {
   let at = key.length - 1
   while (at > 0 && key.charCodeAt(at) !== 35) at--
-  return seqFrom(key, at + 1)
+  return at
 }
 
 /** The number that begins at a place of a key. */

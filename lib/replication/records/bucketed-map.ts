@@ -1,10 +1,11 @@
 import { KeyBuckets } from '../../base/collections/key-buckets.js'
+import { QueueMap } from '../../base/collections/queue-map.js'
 import type { RecordKey } from '../model/record-key.js'
 import { BUCKETS, bucketOf } from './bucket-index.js'
 
 /** A map by record key that also knows the keys of each bucket. */
 export class BucketedMap<V> {
-  #values = new Map<RecordKey, V>()
+  #values = new QueueMap<RecordKey, V>()
   /** Undefined until the first key, because the maps of most partitions stay empty. */
   #buckets: KeyBuckets | undefined
 
@@ -35,8 +36,7 @@ export class BucketedMap<V> {
 
   /** The key that was added first. */
   oldest(): RecordKey | undefined {
-    for (const key of this.#values.keys()) return key
-    return undefined
+    return this.#values.oldest()
   }
 
   entries(): IterableIterator<[RecordKey, V]> {

@@ -40,6 +40,9 @@ const RECENT_KEYS = 4_096
 const recentKeys: ({ readonly origin: MemberId; readonly seq: number; readonly key: RecordKey } | undefined)[] =
   new Array(RECENT_KEYS).fill(undefined)
 
+/** The longest field of an access: its tag and length, a member's id, 48 bits of time and 16 bits of counter. */
+export const ACCESS_BYTES_MAX = 32
+
 /** Reads when a record was last accessed, and by which member. */
 export function readAccess(reader: FieldReader): AccessStamp {
   const end = reader.nested()

@@ -1,7 +1,7 @@
 import { CountedStrings } from '../../base/collections/counted-strings.js'
 import { HashIndex } from '../../base/collections/hash-index.js'
 import { floatColumn, intColumn } from '../../base/collections/number-column.js'
-import { keyText, type RecordKey, seqFrom, seqOf } from '../model/record-key.js'
+import { keyText, originOf, type RecordKey, seqFrom, seqOf } from '../model/record-key.js'
 import { BUCKETS, hashOfKey } from './bucket-index.js'
 
 /**
@@ -100,7 +100,7 @@ export class KeyTable {
   }
 
   #link(key: RecordKey, row: number): void {
-    this.#originOf.set(row, this.#origins.take(key.slice(0, key.lastIndexOf('#'))))
+    this.#originOf.set(row, this.#origins.take(originOf(key)))
     this.#seqOf.set(row, seqOf(key))
     this.#rows.add(hashOfKey(key), row)
     this.#remember(key, row)

@@ -3,8 +3,10 @@ import type { Hash64 } from '../../base/collections/hash64.js'
 import { APART_BYTES } from '../../channel/wire/hot-frames.js'
 import { FieldReader } from '../../channel/wire/protobuf-reader.js'
 import { decodeNumber } from '../../channel/wire/text.js'
+import { memoryOf, offsetOf } from '../../channel/wire/view.js'
 import type { RecordSnapshot } from '../model/delta.js'
 import type { RecordKey } from '../model/record-key.js'
+import { ACCESS_BYTES_MAX } from './field-codec.js'
 import { copyBytes } from './record-arena.js'
 import { type RecordSummary, readRecord, summarize } from './record-reader.js'
 
@@ -36,9 +38,9 @@ export class PackedRecord {
     return this.end - this.start
   }
 
-  /** How many bytes `write` does not copy: all of a large record. */
+  /** How many bytes `write` does not copy: those of a large record, except its end, which the next access overwrites. */
   get apartBytes(): number {
-    return this.length < APART_BYTES ? 0 : this.length
+    return this.length < APART_BYTES ? 0 : this.length - ACCESS_BYTES_MAX
   }
 
   /**
@@ -46,12 +48,10 @@ export class PackedRecord {
    * bytes and the place where they belong.
    */
   write(bytes: Buffer, start: number, leave: (piece: Uint8Array, at: number) => void): number {
-    if (this.length >= APART_BYTES) {
-      leave(this.bytes, start)
-      return start
-    }
-    copyBytes(bytes, start, this.source, this.start, this.end)
-    return start + this.length
+    const copiedFrom = this.start + this.apartBytes
+    if (copiedFrom > this.start) leave(this.source.subarray(this.start, copiedFrom), start)
+    copyBytes(bytes, start, this.source, copiedFrom, this.end)
+    return start + this.end - copiedFrom
   }
 
   get bytes(): Buffer {
@@ -80,7 +80,9 @@ export class PackedRecord {
   /** The value of an attribute. The record must have a summary. Valid only as long as `source` does not change. */
   value(name: string): Uint8Array | undefined {
     const at = this.#placeOf(name)
-    return at === -1 ? undefined : this.source.subarray(this.#summary!.places[at], this.#summary!.places[at + 1])
+    if (at === -1) return undefined
+    const { places } = this.#summary!
+    return new Uint8Array(memoryOf(this.source), offsetOf(this.source) + places[at]!, places[at + 1]! - places[at]!)
   }
 
   /** The number that an attribute holds as text, or 0 without the attribute. Makes no object for the bytes. */

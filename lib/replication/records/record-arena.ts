@@ -63,7 +63,7 @@ export class RecordArena {
     this.allocate(length)
   }
 
-  /** The bytes of a block. The arena never overwrites them, but they keep the whole slab in memory. */
+  /** The bytes of a block. The arena never gives them to another block, but they keep the whole slab in memory. */
   get(slot: number): Buffer {
     const start = this.start(slot)
     return this.memory(slot).subarray(start, start + this.length(slot))

@@ -74,10 +74,9 @@ export class RecordEntries {
 
   /** The entry in a row, or undefined if the row is free. */
   at(row: number): ReplicaRecord | number | undefined {
+    if (this.#keys.isFree(row)) return undefined
     const value = this.#keys.value(row)
-    if (value !== OBJECT) return this.#keys.isFree(row) ? undefined : value
-    const key = this.#keys.key(row)
-    return key === undefined ? undefined : this.#objects.get(key)
+    return value === OBJECT ? this.#objects.get(this.#keys.key(row)!) : value
   }
 
   keysOf(bucket: number): RecordKey[] {

@@ -51,6 +51,12 @@ export class RecordPacker {
     this.length = this.#measure()
   }
 
+  /** See `RecordSummary.accessLength`. */
+  get accessLength(): number {
+    const { access, limit } = this.#record
+    return access === NEVER || limit !== NEVER || this.#ageMs > 0 ? 0 : nestedBytes(accessBytes(access))
+  }
+
   /**
    * Writes the record at `start` and returns where it ends. If `leave` is given, large values are not copied: `leave`
    * is called with each of them and the place where it belongs.

@@ -2,21 +2,17 @@ import { type Hash64, ZERO_HASH } from '../../base/collections/hash64.js'
 import { ProtocolError } from '../../base/errors.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import { FieldReader } from '../../channel/wire/protobuf-reader.js'
+import { copyOf } from '../../channel/wire/value-memory.js'
 import type { AttributeState, Context, RecordSnapshot } from '../model/delta.js'
 import type { HybridTime } from '../model/hybrid-clock.js'
 import { keyText, type RecordKey } from '../model/record-key.js'
-import { isTime, NEVER, type Stamp } from '../model/stamp.js'
-import { readAccess, readDot, readKey } from './field-codec.js'
-import { NAME_BYTES_MAX, VALUE_BYTES_MAX } from './limits.js'
+import { NEVER, type Stamp } from '../model/stamp.js'
+import { AttributeReader, ENTRIES_MAX, NO_VALUE, nonZero, originAt } from './attribute-reader.js'
+import { ACCESS_BYTES_MAX, readAccess, readDot, readKey } from './field-codec.js'
 import { CONTEXT_MAX } from './record.js'
 import { attributeMix, keyMix, presenceMix } from './record-hash.js'
 
 // Records stay packed in memory, and are read in place. That is 1.2 times as fast as protobufjs (`npm run bench -- codec`).
-
-/** Largest number of attributes, or of origins, in a received record, to which several members may have written. */
-const ENTRIES_MAX = 65_536
-/** Stands for the beginning of a missing value. */
-const NO_VALUE = -1
 
 /** What is known of a packed record without unpacking it. `wallMs` and `counter` are those of its latest stamp. */
 export interface RecordSummary extends HybridTime {
@@ -31,6 +27,8 @@ export interface RecordSummary extends HybridTime {
   /** Names of all attributes. `places` has two numbers for each: where its value begins (-1: no value) and ends. */
   readonly all: readonly string[]
   readonly places: readonly number[]
+  /** The length of the last field if that is the last access. Otherwise 0. */
+  readonly accessLength: number
 }
 
 /** Reads the fields of a record up to `end`. */
@@ -40,13 +38,14 @@ export function readRecord(reader: FieldReader, end: number = reader.nested()): 
   let ageMs = 0
   let limit = NEVER
   const origins: MemberId[] = []
+  const attribute = new AttributeReader(reader, origins)
   const attributes: [string, AttributeState][] = []
   const context: [MemberId, number][] = []
   for (let field = reader.next(end); field !== 0; field = reader.next(end)) {
     if (field === 1) key = readKey(reader)
     else if (field === 2) readOrigin(reader, origins)
     else if (field === 3) {
-      const { name, stamp, valueAt, valueEnd } = readAttribute(reader, origins, attributes.length)
+      const { name, stamp, valueAt, valueEnd } = attribute.read()
       attributes.push([name, valueAt === NO_VALUE ? { stamp } : { stamp, value: reader.copyOf(valueAt, valueEnd) }])
     } else if (field === 4) context.push(readApplied(reader, origins, context.length))
     else if (field === 5) access = readAccess(reader)
@@ -79,14 +78,16 @@ export function summarize(
   const ofKey = known === undefined ? keyMix(key) : ZERO_HASH
   let { high, low } = known ?? presenceMix(key)
   const origins: MemberId[] = []
+  const attribute = new AttributeReader(reader, origins)
   const names: string[] = []
   const places: number[] = []
   const context: [MemberId, number][] = []
   let latest: HybridTime = NEVER
-  for (let field = reader.next(end); field !== 0; field = reader.next(end)) {
+  let accessLength = 0
+  for (let at = reader.at, field = reader.next(end); field !== 0; at = reader.at, field = reader.next(end)) {
     if (field === 2) readOrigin(reader, origins)
     else if (field === 3) {
-      const { name, stamp, valueAt, valueEnd } = readAttribute(reader, origins, names.length)
+      const { name, stamp, valueAt, valueEnd } = attribute.read()
       names.push(name)
       places.push(valueAt, valueEnd)
       latest = later(latest, stamp)
@@ -95,8 +96,10 @@ export function summarize(
       high ^= mix.high
       low ^= mix.low
     } else if (field === 4) context.push(readApplied(reader, origins, context.length))
-    else if (field === 5) latest = later(latest, readAccess(reader))
-    else return undefined
+    else if (field === 5) {
+      latest = later(latest, readAccess(reader))
+      if (reader.at === end && end - at <= ACCESS_BYTES_MAX) accessLength = end - at
+    } else return undefined
   }
   const isUsual = names.length === usual.length && names.every((name, place) => name === usual[place])
   if (!isUsual) {
@@ -115,55 +118,61 @@ export function summarize(
     names: places.includes(NO_VALUE) ? all.filter((_, place) => places[2 * place] !== NO_VALUE) : all,
     all,
     places,
+    accessLength,
   }
 }
 
 /** A copy of one attribute's value in the packed record between `start` and `end`. */
 export function packedValue(bytes: Uint8Array, start: number, end: number, wanted: string): Uint8Array | undefined {
   const reader = new FieldReader(bytes, start)
+  const found = findAttribute(reader, end, ({ name }) => name === wanted)
+  return found === undefined || found.valueAt === NO_VALUE ? undefined : reader.copyOf(found.valueAt, found.valueEnd)
+}
+
+/** As {@link packedValue}, for the stamp of the attribute. */
+export function packedStamp(bytes: Uint8Array, start: number, end: number, wanted: string): Stamp | undefined {
+  return findAttribute(new FieldReader(bytes, start), end, ({ name }) => name === wanted)?.stamp
+}
+
+/** The attributes of a packed record that have a value. They share one copy of the record. */
+export function packedAttributes(record: Uint8Array): ReadonlyMap<string, Uint8Array> {
+  const copy = copyOf(record)
+  const { buffer, byteOffset } = copy
+  const attributes = new Map<string, Uint8Array>()
+  findAttribute(new FieldReader(copy), copy.length, ({ name, valueAt, valueEnd }) => {
+    if (valueAt !== NO_VALUE) attributes.set(name, new Uint8Array(buffer, byteOffset + valueAt, valueEnd - valueAt))
+    return false
+  })
+  return attributes
+}
+
+/** The context of the packed record between `start` and `end`. */
+export function packedContext(bytes: Uint8Array, start: number, end: number): Context {
+  const reader = new FieldReader(bytes, start)
   const origins: MemberId[] = []
+  const context: [MemberId, number][] = []
+  for (let field = reader.next(end); field !== 0; field = reader.next(end)) {
+    if (field === 2) readOrigin(reader, origins)
+    else if (field === 4) context.push(readApplied(reader, origins, context.length))
+    else reader.skip()
+  }
+  return context
+}
+
+function findAttribute(
+  reader: FieldReader,
+  end: number,
+  isWanted: (attribute: AttributeReader) => boolean,
+): AttributeReader | undefined {
+  const origins: MemberId[] = []
+  const attribute = new AttributeReader(reader, origins)
   for (let field = reader.next(end); field !== 0; field = reader.next(end)) {
     if (field === 2) readOrigin(reader, origins)
     else if (field === 3) {
-      const { name, valueAt, valueEnd } = readAttribute(reader, origins, 0)
-      if (name === wanted) return valueAt === NO_VALUE ? undefined : reader.copyOf(valueAt, valueEnd)
+      if (isWanted(attribute.read())) return attribute
     } else reader.skip()
   }
   return undefined
-}
-
-/** An attribute without its value, of which it says the place. */
-interface LocatedAttribute {
-  readonly name: string
-  readonly stamp: Stamp
-  readonly valueAt: number
-  readonly valueEnd: number
-}
-
-function readAttribute(reader: FieldReader, origins: readonly MemberId[], before: number): LocatedAttribute {
-  if (before === ENTRIES_MAX) throw new ProtocolError('Too many attributes')
-  const end = reader.nested()
-  let name = ''
-  let index = 0
-  let wallMs = 0
-  let counter = 0
-  let seq = 0
-  let valueAt = NO_VALUE
-  let valueEnd = 0
-  for (let field = reader.next(end); field !== 0; field = reader.next(end)) {
-    if (field === 1) name = reader.text(NAME_BYTES_MAX)
-    else if (field === 2) index = reader.uint32()
-    else if (field === 3) wallMs = reader.uint53()
-    else if (field === 4) counter = reader.uint32()
-    else if (field === 5) seq = reader.uint53()
-    else if (field === 6) {
-      valueAt = reader.pass(VALUE_BYTES_MAX)
-      valueEnd = reader.at
-    } else reader.skip()
-  }
-  if (!isTime(wallMs, counter)) throw new ProtocolError('A stamp is out of range')
-  const stamp = { wallMs, counter, origin: originAt(origins, index), seq: nonZero(seq) }
-  return { name, stamp, valueAt, valueEnd }
 }
 
 /** Reads the last delta of one origin that the record contains. */
@@ -183,17 +192,6 @@ function readApplied(reader: FieldReader, origins: readonly MemberId[], before: 
 function readOrigin(reader: FieldReader, origins: MemberId[]): void {
   if (origins.length === ENTRIES_MAX) throw new ProtocolError('Too many members in a record')
   origins.push(reader.id())
-}
-
-function originAt(origins: readonly MemberId[], index: number): MemberId {
-  const id = origins[index]
-  if (id === undefined || id === '') throw new ProtocolError('A member is referred to that is not listed')
-  return id
-}
-
-function nonZero(seq: number): number {
-  if (seq === 0) throw new ProtocolError('Numbers start at 1')
-  return seq
 }
 
 function later(a: HybridTime, b: HybridTime): HybridTime {

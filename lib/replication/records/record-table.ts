@@ -1,60 +1,27 @@
-import type { Buffer } from 'node:buffer'
 import type { Hash64 } from '../../base/collections/hash64.js'
-import { decodeNumber } from '../../channel/wire/text.js'
 import type { RecordKey } from '../model/record-key.js'
 import type { RecordView } from '../model/record-store.js'
 import { bucketOf } from './bucket-index.js'
 import { PackedRecord } from './packed-record.js'
-import { ReplicaRecord } from './record.js'
-import { copyBytes, RecordArena } from './record-arena.js'
+import { type AccessedRecord, type RecordOutline, ReplicaRecord } from './record.js'
+import { copyBytes, type RecordArena } from './record-arena.js'
+import { ArrivedBlock, blockBytes, HEADER_BYTES, PassivatedBlock, RecordBlock } from './record-block.js'
 import { RecordEntries } from './record-entries.js'
 import { LooseRecord, RecordPacker } from './record-packer.js'
-import { packedValue } from './record-reader.js'
+import { objectBytesOf, TableMemory } from './table-memory.js'
 
-/**
- * Each packed record begins with its hash, its last access, the last announced access, its slot in the `TimerWheel`, and its last
- * use on this member.
- */
-const HEADER_BYTES = 36
 /** Most records that one call of `pack` checks, which takes less than 2 ms. One message brings fewer. */
 const STEPS_MAX = 512
 
 /** In one tick. That takes about a millisecond. */
 const VISITS_MAX = 2_000
 const COMPACTED_MAX = 300
-/** Measured overheads in bytes: of any record in the indexes, of a record as an object, and of each attribute of that. */
-const INDEX_BYTES = 220
-const OBJECT_BYTES = 950
-const ATTRIBUTE_BYTES = 270
-
-/** An estimate of the memory that records use. Reading it takes constant time. */
-export interface RecordMemory {
-  /** Inside and outside the heap. Of a passivated record only the part counts that stays in memory. */
-  readonly bytes: number
-  /** The part of `bytes` that records use as objects. It is an upper bound for their share of the heap. */
-  readonly objectBytes: number
-}
-
-/** What the tables of one process can share. */
-export class TableMemory implements RecordMemory {
-  readonly arena: RecordArena = new RecordArena()
-  /** How many records are kept as objects. */
-  unpacked = 0
-  objectBytes = 0
-
-  /** Without the indexes, which passivation does not free. */
-  get valueBytes(): number {
-    return this.objectBytes + this.arena.liveBytes
-  }
-
-  get bytes(): number {
-    return this.valueBytes + (this.unpacked + this.arena.blocks) * INDEX_BYTES
-  }
-}
+/** From this share of their memory on, objects leave no room for new records. */
+const FULL = 0.9
 
 /**
- * All records by key. Those unused for the longest time are packed into bytes outside the heap, and unpacked when they
- * are needed.
+ * All records by key. Most are packed into bytes outside the heap, where they are also read and accessed. A write unpacks its record
+ * into an object. The objects are a bounded cache, in which those unused for the longest time are packed again.
  *
  * A record from `get` can be changed until `pack` is called. Do not keep it longer.
  */
@@ -129,22 +96,15 @@ export class RecordTable {
     return this.#entries.keyAt(row)
   }
 
-  /** The record, to read or change it. Unpacks it if necessary. */
+  /** The record, to change it. Unpacks it if necessary. */
   get(key: RecordKey): ReplicaRecord | undefined {
-    const last = this.#last
-    if (last !== undefined && last.key === key) {
-      last.used = true
-      return last
-    }
-    const entry = this.#entries.get(key)
-    if (entry === undefined) return undefined
+    const entry = this.#entry(key)
     if (typeof entry !== 'number') {
-      entry.used = true
-      this.#last = entry
+      if (entry !== undefined) entry.used = true
       return entry
     }
     const record = this.#unpack(key, entry)
-    this.#arena.delete(entry)
+    this.#shared.free(entry)
     this.#list(key, record)
     return record
   }
@@ -155,25 +115,38 @@ export class RecordTable {
     return typeof entry === 'number' ? this.#unpack(key, entry) : entry
   }
 
-  /** A view of a record. A packed record stays packed. Valid only until the record changes. */
-  recordView(key: RecordKey): RecordView | undefined {
-    if (this.#last?.key === key) return this.#last
-    const entry = this.#entries.get(key)
-    return typeof entry === 'number' ? this.#viewOf(key, entry) : entry
+  /** A view of a record. A packed record stays packed. Valid only until the table changes. */
+  recordView(key: RecordKey): RecordOutline | undefined {
+    return this.#held(key)
+  }
+
+  /** As {@link recordView}, by row. This is much faster than by the key. */
+  viewAt(row: number): RecordView | undefined {
+    const entry = this.#entries.at(row)
+    if (typeof entry !== 'number') return entry
+    return this.#isSlotPassivated(entry) ? this.#block(this.keyAt(row)!, entry) : new RecordBlock(this.#arena, entry)
+  }
+
+  /** As {@link recordView}, to note an access. Only a record that is passivated or has once expired is unpacked for that. */
+  forAccess(key: RecordKey): AccessedRecord | undefined {
+    const held = this.#held(key)
+    return held instanceof RecordBlock && held.takesAccess ? held : this.get(key)
+  }
+
+  /** The attributes that have a value. The result stays as it is when the record changes. A packed record stays packed. */
+  attributes(key: RecordKey): ReadonlyMap<string, Uint8Array> | undefined {
+    const entry = this.#entry(key)
+    return typeof entry === 'number' ? this.#shared.attributes(entry, this.#block(key, entry)) : entry?.live()
   }
 
   /** The record as it is sent. Write it into a message at once, because large values and packed records are not copied. */
   outgoing(key: RecordKey, nowMs: number): PackedRecord | undefined {
-    const entry = this.#entries.get(key)
-    if (entry === undefined) return undefined
-    if (typeof entry !== 'number') {
-      return new LooseRecord(entry, ageMs(nowMs, entry.usedAtMs), entry.hash)
-    }
-    const memory = this.#arena.memory(entry)
-    const start = this.#arena.start(entry)
-    const age = ageMs(nowMs, memory.readDoubleLE(start + 8))
-    const { source, start: from, end } = this.#packed(key, entry)
-    return new PackedRecord(source, age, hashAt(memory, start), from, end)
+    const held = this.#held(key)
+    if (held === undefined) return undefined
+    const ageMs = Math.max(0, Math.floor(nowMs - held.usedAtMs))
+    if (held instanceof ReplicaRecord) return new LooseRecord(held, ageMs, held.hash)
+    const { source, start, end } = held.record
+    return new PackedRecord(source, ageMs, held.hash, start, end)
   }
 
   /** About how much memory the content of a record takes. A packed record stays packed, and a passivated one on its disk. */
@@ -183,14 +156,13 @@ export class RecordTable {
   }
 
   hash(key: RecordKey): Hash64 | undefined {
-    const entry = this.#entries.get(key)
-    if (typeof entry !== 'number') return entry?.hash
-    return hashAt(this.#arena.memory(entry), this.#arena.start(entry))
+    return this.#held(key)?.hash
   }
 
-  /** Adds a record as an object, or replaces the packed one. */
+  /** Adds a new record as an object. */
   set(key: RecordKey, record: ReplicaRecord): void {
-    const isFull = this.#packsNew || this.#shared.unpacked >= this.#unpackedMax
+    const { unpacked, objectBytes, objectBytesMax } = this.#shared
+    const isFull = this.#packsNew || unpacked >= this.#unpackedMax || objectBytes >= FULL * objectBytesMax
     if (isFull && this.#newest.length < STEPS_MAX) this.#newest.push(record)
     this.#list(key, record)
   }
@@ -208,7 +180,7 @@ export class RecordTable {
   /** Call after a record from `get` has changed. */
   resized(record: ReplicaRecord): void {
     if (this.#unpacked[record.place] !== record) return
-    const bytes = OBJECT_BYTES + record.attributes.cells.length * ATTRIBUTE_BYTES + record.bytes
+    const bytes = objectBytesOf(record.attributes.size, record.bytes)
     this.#shared.objectBytes += bytes - record.countedBytes
     record.countedBytes = bytes
     // A record that is written all the time is left alone.
@@ -237,21 +209,20 @@ export class RecordTable {
 
   /** Adds a new record in packed form, as it arrived. `hash` is the one of its summary. */
   setPacked(key: RecordKey, record: PackedRecord, hash: Hash64, usedAtMs: number): RecordView {
-    const slot = this.#arena.allocate(HEADER_BYTES + record.length)
-    const memory = this.#arena.memory(slot)
-    const start = this.#arena.start(slot)
-    writeHeader(memory, start, hash, { usedAtMs, announcedAtMs: usedAtMs, dueSlot: 0, usedHereAtMs: -Infinity })
-    copyBytes(memory, start + HEADER_BYTES, record.source, record.start, record.end)
+    const accessLength = record.summary?.accessLength ?? 0
+    const slot = this.#arena.allocate(blockBytes(record.length, accessLength))
+    const block = new ArrivedBlock(this.#arena, slot, record)
+    const times = { usedAtMs, announcedAtMs: usedAtMs, dueSlot: 0, usedHereAtMs: -Infinity }
+    copyBytes(block.memory, block.writeHeader(hash, times, accessLength), record.source, record.start, record.end)
     this.#entries.set(key, slot)
-    return new ArrivedView(record, memory, start)
+    return block
   }
 
   delete(key: RecordKey): void {
     const entry = this.#entries.get(key)
     if (entry === undefined) return
     this.#entries.delete(key)
-    if (typeof entry === 'number') this.#arena.delete(entry)
-    else this.#unlist(entry)
+    this.#release(entry)
   }
 
   /** Packs records if there are too many objects. Call it only when no code uses a record from `get`. */
@@ -260,7 +231,7 @@ export class RecordTable {
     if (this.#newest.length > 0) this.#packNewest()
     // At most one round: a record used since the last call is packed only if it is still unused in the next round.
     const steps = Math.min(STEPS_MAX, unpacked.length)
-    for (let step = 0; step < steps && this.#shared.unpacked > this.#unpackedMax; step++) {
+    for (let step = 0; step < steps && this.#hasTooManyObjects; step++) {
       if (this.#hand >= unpacked.length) this.#hand = 0
       const record = unpacked[this.#hand]!
       if (record.used) {
@@ -270,6 +241,11 @@ export class RecordTable {
       }
       this.#pack(record)
     }
+  }
+
+  get #hasTooManyObjects(): boolean {
+    const { unpacked, objectBytes, objectBytesMax } = this.#shared
+    return unpacked > this.#unpackedMax || objectBytes > objectBytesMax
   }
 
   /** Packs one record to free memory, as {@link pack} does. Returns false if all are packed. */
@@ -299,19 +275,13 @@ export class RecordTable {
    */
   passivate(key: RecordKey): number {
     const entry = this.#entries.get(key)
-    if (entry === undefined) return 0
-    if (typeof entry !== 'number') {
-      const slot = this.#arena.allocate(HEADER_BYTES)
-      writeHeader(this.#arena.memory(slot), this.#arena.start(slot), entry.hash, entry)
-      this.#entries.pack(entry, slot)
-      this.#unlist(entry)
-      return entry.bytes
-    }
-    const bytes = this.#arena.length(entry) - HEADER_BYTES
-    if (bytes > 0) {
-      this.#entries.set(key, this.#arena.put(this.#arena.get(entry).subarray(0, HEADER_BYTES)))
-      this.#arena.delete(entry)
-    }
+    if (entry === undefined || this.isPassivated(key)) return 0
+    const bytes = this.bytesOf(key)!
+    const held = this.#held(key)!
+    const slot = this.#arena.allocate(HEADER_BYTES)
+    new RecordBlock(this.#arena, slot).writeHeader(held.hash, held, 0)
+    this.#entries.set(key, slot)
+    this.#release(entry)
     return bytes
   }
 
@@ -334,7 +304,7 @@ export class RecordTable {
     const entry = this.#entries.at(row)
     if (typeof entry !== 'number') return entry?.usedAtMs
     if (isInMemory && this.#isSlotPassivated(entry)) return undefined
-    return this.#arena.memory(entry).readDoubleLE(this.#arena.start(entry) + 8)
+    return new RecordBlock(this.#arena, entry).usedAtMs
   }
 
   clear(): void {
@@ -345,16 +315,26 @@ export class RecordTable {
     return this.#arena.length(slot) === HEADER_BYTES
   }
 
-  #packed(key: RecordKey, slot: number): PackedRecord {
-    if (this.#isSlotPassivated(slot)) return this.read(key)
-    const start = this.#arena.start(slot)
-    return new PackedRecord(
-      this.#arena.memory(slot),
-      0,
-      undefined,
-      start + HEADER_BYTES,
-      start + this.#arena.length(slot),
-    )
+  #entry(key: RecordKey): ReplicaRecord | number | undefined {
+    if (this.#last?.key === key) return this.#last
+    const entry = this.#entries.get(key)
+    if (typeof entry === 'object') this.#last = entry
+    return entry
+  }
+
+  #held(key: RecordKey): ReplicaRecord | RecordBlock | undefined {
+    const entry = this.#entry(key)
+    return typeof entry === 'number' ? this.#block(key, entry) : entry
+  }
+
+  #block(key: RecordKey, slot: number): RecordBlock {
+    if (this.#isSlotPassivated(slot)) return new PassivatedBlock(this.#arena, slot, () => this.read(key))
+    return new RecordBlock(this.#arena, slot)
+  }
+
+  #release(entry: ReplicaRecord | number): void {
+    if (typeof entry === 'number') this.#shared.free(entry)
+    else this.#unlist(entry)
   }
 
   #unlist(record: ReplicaRecord): void {
@@ -370,124 +350,20 @@ export class RecordTable {
 
   #put(record: ReplicaRecord): number {
     const packer = new RecordPacker(record)
-    const slot = this.#arena.allocate(HEADER_BYTES + packer.length)
-    const memory = this.#arena.memory(slot)
-    const start = this.#arena.start(slot)
-    writeHeader(memory, start, record.hash, record)
-    packer.write(memory, start + HEADER_BYTES)
+    const { length, accessLength } = packer
+    const slot = this.#arena.allocate(blockBytes(length, accessLength))
+    const block = new RecordBlock(this.#arena, slot)
+    packer.write(block.memory, block.writeHeader(record.hash, record, accessLength))
     return slot
   }
 
-  #viewOf(key: RecordKey, slot: number): RecordView {
-    const start = this.#arena.start(slot)
-    const memory = this.#arena.memory(slot)
-    if (this.#isSlotPassivated(slot)) return new PassivatedView(memory, start, () => this.read(key))
-    return new PackedView(memory, start, start + this.#arena.length(slot))
-  }
-
   #unpack(key: RecordKey, slot: number): ReplicaRecord {
-    const block = this.#arena.get(slot)
-    const packed = this.#packed(key, slot)
-    const usedAtMs = block.readDoubleLE(8)
-    const record = new ReplicaRecord(key, bucketOf(key), usedAtMs)
-    record.join(packed.snapshot(), usedAtMs)
-    record.announcedAtMs = block.readDoubleLE(16)
-    record.dueSlot = block.readUInt32LE(24)
-    record.usedHereAtMs = block.readDoubleLE(28)
+    const block = this.#block(key, slot)
+    const record = new ReplicaRecord(key, bucketOf(key), block.usedAtMs)
+    record.join(block.record.snapshot(), block.usedAtMs)
+    record.announcedAtMs = block.announcedAtMs
+    record.dueSlot = block.dueSlot
+    record.usedHereAtMs = block.usedHereAtMs
     return record
-  }
-}
-
-type Times = Pick<ReplicaRecord, 'usedAtMs' | 'announcedAtMs' | 'dueSlot' | 'usedHereAtMs'>
-
-function writeHeader(
-  memory: Buffer,
-  start: number,
-  hash: Hash64,
-  { usedAtMs, announcedAtMs, dueSlot, usedHereAtMs }: Times,
-): void {
-  memory.writeUInt32LE(hash.high, start)
-  memory.writeUInt32LE(hash.low, start + 4)
-  memory.writeDoubleLE(usedAtMs, start + 8)
-  memory.writeDoubleLE(announcedAtMs, start + 16)
-  memory.writeUInt32LE(dueSlot, start + 24)
-  memory.writeDoubleLE(usedHereAtMs, start + 28)
-}
-
-function hashAt(memory: Buffer, start: number): Hash64 {
-  return { high: memory.readUInt32LE(start), low: memory.readUInt32LE(start + 4) }
-}
-
-function ageMs(nowMs: number, usedAtMs: number): number {
-  return Math.max(0, Math.floor(nowMs - usedAtMs))
-}
-
-class PackedView implements RecordView {
-  readonly #memory: Buffer
-  readonly #start: number
-  readonly #end: number
-
-  constructor(memory: Buffer, start: number, end: number) {
-    this.#memory = memory
-    this.#start = start
-    this.#end = end
-  }
-
-  get usedAtMs(): number {
-    return this.#memory.readDoubleLE(this.#start + 8)
-  }
-
-  get dueSlot(): number {
-    return this.#memory.readUInt32LE(this.#start + 24)
-  }
-
-  set dueSlot(slot: number) {
-    this.#memory.writeUInt32LE(slot, this.#start + 24)
-  }
-
-  lend(name: string): Uint8Array | undefined {
-    return this.value(name)
-  }
-
-  number(name: string): number {
-    const bytes = this.value(name)
-    return bytes === undefined ? 0 : decodeNumber(bytes)
-  }
-
-  value(name: string): Uint8Array | undefined {
-    return packedValue(this.#memory, this.#start + HEADER_BYTES, this.#end, name)
-  }
-}
-
-/** A view of a passivated record. Only its values must be read from the disk. */
-class PassivatedView extends PackedView {
-  readonly #read: () => PackedRecord
-
-  constructor(memory: Buffer, start: number, read: () => PackedRecord) {
-    super(memory, start, start)
-    this.#read = read
-  }
-
-  override value(name: string): Uint8Array | undefined {
-    const { source, start, end } = this.#read()
-    return packedValue(source, start, end, name)
-  }
-}
-
-/** A view of a packed record that has just arrived. The places of its values are known already. */
-class ArrivedView extends PackedView {
-  readonly #record: PackedRecord
-
-  constructor(record: PackedRecord, memory: Buffer, start: number) {
-    super(memory, start, start + HEADER_BYTES + record.length)
-    this.#record = record
-  }
-
-  override value(name: string): Uint8Array | undefined {
-    return this.#record.value(name)
-  }
-
-  override number(name: string): number {
-    return this.#record.number(name)
   }
 }

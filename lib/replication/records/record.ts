@@ -3,6 +3,7 @@ import type { MemberId } from '../../channel/membership/member.js'
 import { decodeNumber, hexOf } from '../../channel/wire/text.js'
 import { type Context, type Delta, lastOf, NO_CONTEXT, type RecordSnapshot } from '../model/delta.js'
 import type { RecordKey } from '../model/record-key.js'
+import type { RecordView } from '../model/record-store.js'
 import { type AccessStamp, compareAccess, compareStamps, NEVER, type Stamp } from '../model/stamp.js'
 import { type AttributeSnapshot, Attributes } from './attributes.js'
 import { attributeMix, keyMix, limitMix, presenceMix } from './record-hash.js'
@@ -11,6 +12,24 @@ import { attributeMix, keyMix, limitMix, presenceMix } from './record-hash.js'
 export const CONTEXT_MAX = 64
 
 const NO_NAMES: string[] = []
+
+/** What can be read of a record, whether it is packed or an object. */
+export interface RecordOutline extends RecordView, Readonly<Pick<ReplicaRecord, 'access' | 'context' | 'stamp'>> {}
+
+/** The part of a record that an access changes, whether it is packed or an object. */
+export type AccessedRecord = Pick<ReplicaRecord, 'access' | 'usedAtMs' | 'usedHereAtMs' | 'announcedAtMs' | 'number'>
+
+/** Notes an access that the other members know of. Returns false if a later access is known. */
+export function noteAccess(record: AccessedRecord, access: AccessStamp, atMs: number): boolean {
+  const known = record.access
+  if (compareAccess(access, known) <= 0) return false
+  const isFirst = known === NEVER
+  const usedAtMs = isFirst ? atMs : Math.max(record.usedAtMs, atMs)
+  record.access = access
+  record.usedAtMs = usedAtMs
+  record.announcedAtMs = isFirst ? atMs : Math.max(record.announcedAtMs, usedAtMs)
+  return true
+}
 
 /**
  * One record. Deltas and snapshots can be merged in any order and more than once, with the same result.
@@ -126,12 +145,7 @@ export class ReplicaRecord {
 
   /** Notes an access. Returns false if a later access is known. */
   use(access: AccessStamp, ageMs: number, nowMs: number): boolean {
-    if (compareAccess(access, this.access) <= 0) return false
-    if (this.access === NEVER) this.usedAtMs = this.announcedAtMs = nowMs - ageMs
-    this.access = access
-    this.usedAtMs = Math.max(this.usedAtMs, nowMs - ageMs)
-    this.announcedAtMs = Math.max(this.announcedAtMs, this.usedAtMs)
-    return true
+    return noteAccess(this, access, nowMs - ageMs)
   }
 
   snapshot(nowMs: number): RecordSnapshot {

@@ -51,6 +51,7 @@ export class StringIndex {
   }
 
   text(key: RecordKey): string | undefined {
+    if (this.size === 0) return undefined
     if (key !== this.#lastKey) {
       const row = this.#row(key)
       this.#textOfLast = row === -1 ? undefined : this.#textAt(row)
@@ -102,6 +103,7 @@ export class StringIndex {
     if (before === text) return before
     if (before !== undefined) this.#remove(key, before)
     if (text !== undefined) this.#add(key, text)
+    this.#lastKey = key
     this.#textOfLast = text
     return before
   }

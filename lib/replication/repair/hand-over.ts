@@ -124,13 +124,16 @@ export class HandOver {
     const held = this.#held(isLeaving)
     if (held.covers(target) && held.covers(this.#written())) return { undelivered: 0, behind }
     const { records, tombstones, expired, origin: own } = this.#copy
+    // If no member stays, no record needs to be read.
+    if (held.size === 0 && held.closedBeforeMs === 0)
+      return { undelivered: records.size - expired.size + tombstones.size, behind }
     const handed = SeenSet.from(target)
     const isMissing = (origin: MemberId, seq: number): boolean =>
       !held.has(origin, seq) && (origin === own || handed.has(origin, seq))
     let undelivered = 0
     for (const key of records.keys()) {
-      const context = expired.has(key) ? [] : (records.peek(key)?.context ?? [])
-      if ([...context].some(([origin, seq]) => isMissing(origin, seq))) undelivered++
+      const context = expired.has(key) ? [] : (records.recordView(key)?.context ?? [])
+      if (context.some(([origin, seq]) => isMissing(origin, seq))) undelivered++
     }
     for (const [, { origin, seq }] of tombstones.entries()) if (isMissing(origin, seq)) undelivered++
     return { undelivered, behind }

@@ -110,6 +110,6 @@ export class MissedAccesses {
     const { records } = this.#copy
     const view = records.isPassivated(key) ? undefined : this.#copy.recordView(key)
     const idleLimitMs = (view && maxInactiveMs(view)) ?? Infinity
-    return awayMs < idleLimitMs / 2 ? [] : [this.#touches.entry(records.peek(key)!)]
+    return awayMs < idleLimitMs / 2 ? [] : [this.#touches.entry(key, view!)]
   }
 }

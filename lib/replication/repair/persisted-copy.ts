@@ -301,16 +301,16 @@ export class PersistedCopy {
 
   /**
    * Like `restore`, for a copy that is in use. After all entries, call the result with their keys. It removes the records that
-   * the persisted copy has removed. @throws {ProtocolError}
+   * the persisted copy has removed. `candidates` must include all keys here that were not found. @throws {ProtocolError}
    */
-  merge(header: Uint8Array): (found: ReadonlySet<RecordKey>) => void {
+  merge(header: Uint8Array): (found: ReadonlySet<RecordKey>, candidates?: Iterable<RecordKey>) => void {
     const { copy, merger } = this.#deps
     const known = this.#read(header)
     this.#members.inherit(known)
-    return found => {
+    return (found, candidates = copy.records.keys()) => {
       const seen = SeenSet.from(known.digest)
       const closedOriginsDiffer = copy.seen.isAtOdds(known.digest)
-      for (const key of [...copy.records.keys()]) {
+      for (const key of [...candidates]) {
         if (!found.has(key) && copy.provesRemoval(seen, key)) merger.drop(key, seen, closedOriginsDiffer)
       }
       this.#claim(known)

@@ -32,6 +32,8 @@ class Lane {
   /** Buckets still to compare, ascending. `after`: the last key that was compared in the first of them. */
   todo: number[] = []
   after: RecordKey | undefined
+  /** See `TransferClient.#keysAhead`. */
+  ahead: { readonly bucket: number; readonly keys: readonly RecordKey[] } | undefined
   /** The number of the last request. */
   request = 0
   /** Buckets completed since the last request. */
@@ -293,7 +295,7 @@ export class TransferClient {
     const limit = Math.min(REQUEST_BUCKETS_MAX, Math.max(REQUEST_BUCKETS_MIN, 2 * lane.completed))
     for (const bucket of lane.todo.slice(0, limit)) {
       const isFirst = buckets.length === 0
-      const keys = this.#copy.records.keysOf(bucket).filter(key => !isFirst || isBehind(lane.after, key))
+      const keys = isFirst ? this.#keysAhead(lane, bucket) : this.#copy.records.keysOf(bucket)
       if (!isFirst && have.length + keys.length > REQUEST_HASHES_MAX) break
       buckets.push(bucket)
       for (const key of keys) {
@@ -311,13 +313,23 @@ export class TransferClient {
     env.send([run.donor], wholeBytes === undefined ? request : { ...request, wholeBytes })
   }
 
+  /**
+   * The keys here that a lane has not reached yet in its first bucket. To list the bucket for each piece would take quadratic
+   * time, so the lane keeps the list. The transfer adds no such keys, and {@link inserted} takes care of those from elsewhere.
+   */
+  #keysAhead(lane: Lane, bucket: number): RecordKey[] {
+    const { records } = this.#copy
+    if (lane.ahead?.bucket !== bucket) lane.ahead = { bucket, keys: records.keysOf(bucket) }
+    return lane.ahead.keys.filter(key => isBehind(lane.after, key) && records.has(key))
+  }
+
   #merge(part: BucketPart, run: Running): void {
     const copy = this.#copy
     for (const [key, dot] of part.tombstones) this.#merger.takeTombstone(key, dot, true)
     // Look before merging the records, because they would then be among the keys.
-    const inside = copy.records
-      .keysOf(part.bucket)
-      .filter(key => isBehind(part.after, key) && (part.upTo === undefined || key <= part.upTo))
+    const lane = laneOf(run, part.bucket)
+    const keys = part.after === lane.after ? this.#keysAhead(lane, part.bucket) : copy.records.keysOf(part.bucket)
+    const inside = keys.filter(key => isBehind(part.after, key) && (part.upTo === undefined || key <= part.upTo))
     const held = new Set(inside.length === 0 ? [] : part.keys)
     this.#merging = true
     for (const record of part.records) {

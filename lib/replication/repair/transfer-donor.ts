@@ -160,7 +160,8 @@ export class TransferDonor {
   #keys(bucket: number): readonly RecordKey[] {
     const { buckets, expired, tombstones } = this.#copy
     if (tombstones.sizeOf(bucket) + expired.sizeOf(bucket) === 0) return buckets.sortedKeys(bucket)
-    return [...this.#copy.records.keysOf(bucket), ...tombstones.keys(bucket)].sort()
+    // Most of the list is sorted already, which makes this fast.
+    return [...buckets.sortedKeys(bucket), ...expired.keys(bucket), ...tombstones.keys(bucket)].sort()
   }
 
   /**

@@ -4,8 +4,9 @@ import type { MemberId } from '../../channel/membership/member.js'
 import type { RpcChannel, RpcHandler } from '../../channel/rpc/rpc-channel.js'
 import type { Topic, TopicListener } from '../../channel/topic.js'
 import type { TransferListener } from '../../replication/copy/local-copy.js'
+import { SharedLimits } from '../../replication/copy/shared-limits.js'
 import { HybridClock } from '../../replication/model/hybrid-clock.js'
-import type { ReplicaOptionsInput } from '../../replication/model/options.js'
+import { type ReplicaOptionsInput, resolveReplicaOptions } from '../../replication/model/options.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
 import type { Outbox } from '../../replication/outbox.js'
@@ -24,6 +25,8 @@ interface ReplicatedRecordsDeps {
   readonly random: Random
   readonly channel: Channel
   readonly replication: ReplicaOptionsInput
+  /** See `TableMemory`. */
+  readonly objectBytesMax?: number | undefined
   /** Collects the writes. Undefined: they are sent at once. */
   readonly outbox: Outbox | undefined
   /** Undefined: the records end with the last member. */
@@ -60,6 +63,7 @@ export class ReplicatedRecords {
       random,
       openTopic,
       hybridClock: this.hybridClock,
+      limits: new SharedLimits(resolveReplicaOptions(replication), deps.objectBytesMax),
       outbox,
       persistence,
       isLeaving,

@@ -1,3 +1,4 @@
+import { QueueMap } from '../../base/collections/queue-map.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 
 /** Maximum number of sessions with such values. Above it, the oldest entry is dropped. */
@@ -5,7 +6,7 @@ const SESSIONS_MAX = 100_000
 
 /** Attribute values that are not replicated, by record and stored name. */
 export class LocalAttributes {
-  readonly #records = new Map<RecordKey, Map<string, unknown>>()
+  readonly #records = new QueueMap<RecordKey, Map<string, unknown>>()
   readonly #dropped: () => void
 
   /** Calls `dropped` each time a session loses its values because there are too many. */
@@ -27,11 +28,8 @@ export class LocalAttributes {
     for (const [name, value] of values) kept.set(name, value)
     this.#records.set(key, kept)
     if (this.#records.size <= SESSIONS_MAX) return
-    for (const oldest of this.#records.keys()) {
-      this.#records.delete(oldest)
-      this.#dropped()
-      return
-    }
+    this.#records.delete(this.#records.oldest()!)
+    this.#dropped()
   }
 
   /** Removes the values of attributes that were replaced or deleted. */

@@ -5,7 +5,7 @@ import { compareStamps } from '../../replication/model/stamp.js'
 import type { AttributeScope } from './attribute-scope.js'
 import { debug } from './diagnostics.js'
 import { IdIndex } from './id-index.js'
-import { digestOf, FORMER_ID, type HistoryTable } from './ids/history-table.js'
+import { digestOf, FORMER_ID, type HistoryTable, RECENT_MS } from './ids/history-table.js'
 import type { LocalAttributes } from './local-attributes.js'
 import { SafeEmitter } from './safe-emitter.js'
 import { PUBLIC_ID } from './session.js'
@@ -26,6 +26,7 @@ interface DirectoryDeps {
   readonly count: SessionCounters
   readonly table: HistoryTable
   readonly index: IdIndex
+  clusterMs(): number
   /** Called with the digest of an id that this member has replaced by a new one. */
   readonly replaced: ((digest: string) => void) | undefined
   /** Whether listeners also get events that other members caused. */
@@ -86,8 +87,17 @@ export class SessionDirectory {
       if (cause === 'local') this.#deps.replaced?.(digest)
     }
     if (previousId !== undefined && previousId !== id) note(digestOf(previousId))
-    const digest = kind === 'created' ? read(FORMER_ID) : undefined
+    if (kind !== 'created' || !change.names.includes(FORMER_ID) || (record !== undefined && this.#isOldLogin(key)))
+      return
+    const digest = read(FORMER_ID)
     if (digest !== undefined && digest.length <= ID_LENGTH_MAX) note(decodeText(digest))
+  }
+
+  /** Whether a session has replaced another one so long ago that no request has the former id. Most do at a join or a start. */
+  #isOldLogin(key: RecordKey): boolean {
+    const { store, clusterMs } = this.#deps
+    // The idle time is much cheaper to read than a stamp.
+    return (store.idleMs(key) ?? 0) > RECENT_MS || clusterMs() - (store.stamp(key, FORMER_ID)?.wallMs ?? 0) > RECENT_MS
   }
 
   #removed(change: RecordChange, emits: boolean): void {

@@ -1,5 +1,6 @@
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../base/collections/up-to.js'
+import { forEachInTurns, PER_TURN } from '../../base/runtime/in-turns.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import { endOfTurn } from '../../base/runtime/time-limit.js'
 import { encodeText } from '../../channel/wire/text.js'
@@ -93,8 +94,10 @@ export class LocalIndex implements SessionIndex {
   }
 
   async principals({ cursor = '', limit }: PageQuery): Promise<Page<PrincipalCount>> {
-    const { records, ownership } = this.#deps
-    const items = firstAfter(records.sessions.texts(), cursor, limit).map((name): PrincipalCount => {
+    const { clock, records, ownership } = this.#deps
+    const first = new FirstAfter(cursor, limit)
+    await forEachInTurns(clock, records.sessions.texts(), PER_TURN.keys, name => first.add(name))
+    const items = first.sorted().map((name): PrincipalCount => {
       // A session has several owners, but only one of them counts it.
       return [name, records.sessions.keys(name).filter(key => ownership(key)?.isPrimary === true).length]
     })
@@ -121,16 +124,33 @@ export class LocalIndex implements SessionIndex {
   }
 }
 
-/** The first strings behind `after`, sorted. Memory is only needed for these. */
+/** The first strings behind `after`, sorted. */
 export function firstAfter(strings: Iterable<string>, after: string, limit: number): string[] {
-  let first: string[] = []
-  let last: string | undefined
-  for (const string of strings) {
-    if (string <= after || (last !== undefined && string >= last)) continue
-    first.push(string)
-    if (first.length < 2 * limit) continue
-    first = first.sort().slice(0, limit)
-    last = first.at(-1)
+  const first = new FirstAfter(after, limit)
+  for (const string of strings) first.add(string)
+  return first.sorted()
+}
+
+/** Collects the first strings behind `after`. Memory is only needed for these. */
+class FirstAfter {
+  readonly #after: string
+  readonly #limit: number
+  #first: string[] = []
+  #last: string | undefined
+
+  constructor(after: string, limit: number) {
+    this.#after = after
+    this.#limit = limit
   }
-  return first.sort().slice(0, limit)
+
+  add(string: string): void {
+    if (string <= this.#after || (this.#last !== undefined && string >= this.#last)) return
+    if (this.#first.push(string) < 2 * this.#limit) return
+    this.#first = this.sorted()
+    this.#last = this.#first.at(-1)
+  }
+
+  sorted(): string[] {
+    return this.#first.sort().slice(0, this.#limit)
+  }
 }

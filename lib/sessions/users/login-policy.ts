@@ -36,6 +36,9 @@ export function resolveLoginPolicy(options: UsersOptions | undefined, path: stri
   return resolve<LoginPolicy>(RULES, options, path)
 }
 
+const SPACE = ' '.charCodeAt(0)
+const ZERO = '0'.charCodeAt(0)
+
 /** What a session or sign-on stores about its login: the time on this host's clock, and the policy. */
 interface LoginNote {
   readonly atMs: number
@@ -53,6 +56,14 @@ export function decodeLogin(bytes: Uint8Array | undefined): LoginNote | undefine
   const match = /^(\d{1,15}) (\d{1,7}) (refuse|endOldest)$/.exec(decodeText(bytes))
   if (match === null) return undefined
   return { atMs: Number(match[1]), policy: { maxSessions: Number(match[2]), whenFull: match[3] as WhenFull } }
+}
+
+/** Whether a note limits the number of sessions. Most do not, which shows without decoding them. */
+export function hasLimit(bytes: Uint8Array | undefined): boolean {
+  if (bytes === undefined) return false
+  const at = bytes.indexOf(SPACE)
+  if (bytes[at + 1] === ZERO && bytes[at + 2] === SPACE) return false
+  return (decodeLogin(bytes)?.policy.maxSessions ?? 0) > 0
 }
 
 /** A login, as the policy needs it. */

@@ -8,7 +8,7 @@ import type { SessionSummary } from '../contract/session-index.js'
 import { LOGIN, PRINCIPAL, PRINCIPAL_BYTES_MAX } from '../session/principal.js'
 import { CREATED, PUBLIC_ID } from '../session/session.js'
 import { readNumber } from '../session/session-numbers.js'
-import { decodeLogin, type Login } from './login-policy.js'
+import { decodeLogin, hasLimit, type Login } from './login-policy.js'
 
 /** Reserved attribute of a session: the record of its sign-on. */
 export const SIGN_ON = '\u0000signOn'
@@ -159,8 +159,7 @@ export class UserRecords {
     this.signOnIds.file(key, subject === undefined ? undefined : this.#text(key, SIGN_ON_ID, record))
     this.revocations.file(key, this.#text(key, REVOKED, record))
     const owner = principal ?? subject
-    const note = owner === undefined ? undefined : decodeLogin(this.#bytes(key, LOGIN, record))
-    this.limited.file(key, note !== undefined && note.policy.maxSessions > 0 ? owner : undefined)
+    this.limited.file(key, owner !== undefined && hasLimit(this.#bytes(key, LOGIN, record)) ? owner : undefined)
   }
 
   #text(key: RecordKey, name: string, record?: RecordChange['record']): string | undefined {

@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache'
+import { QueueMap } from '../../base/collections/queue-map.js'
 import { upTo } from '../../base/collections/up-to.js'
 import type { Move } from './plan.js'
 
@@ -40,7 +41,7 @@ export class Clients {
   readonly #own: string
   readonly #news: ClientNews
   /** Ordered by last request, oldest first. */
-  readonly #here = new Map<string, Client>()
+  readonly #here = new QueueMap<string, Client>()
   readonly #left = new LRUCache<string, Left>(upTo(LEFT_MAX))
   #wanted: { readonly to: string; clients: number }[] = []
 
@@ -132,6 +133,6 @@ export class Clients {
     client.usedMs = nowMs
     this.#here.delete(id)
     this.#here.set(id, client)
-    if (this.#here.size > CLIENTS_MAX) this.#here.delete(this.#here.keys().next().value as string)
+    if (this.#here.size > CLIENTS_MAX) this.#here.delete(this.#here.oldest() as string)
   }
 }

@@ -1,5 +1,6 @@
 import type { Buffer } from 'node:buffer'
 import { SessionUnavailableError } from '../../../base/errors.js'
+import { forEachInTurns, PER_TURN } from '../../../base/runtime/in-turns.js'
 import type { Clock } from '../../../base/runtime/runtime.js'
 import type { RecordPersistence } from '../../../replication/record-persistence.js'
 import { isRecordEntry, type PersistedCopy } from '../../../replication/repair/persisted-copy.js'
@@ -61,6 +62,8 @@ export class DiskScope implements RecordPersistence {
   /** Whether the copy has everything that the file has. Until then nothing is written. */
   #isRead = false
   #isDropped = false
+  /** While a merge looks for the records that the file lacks: those found so far, and those that have changed meanwhile. */
+  #lacking: Set<string> | undefined
   /** The header in the file, or an earlier one. */
   #header: ScopeHeader | undefined
   /** Whether the file has a header since the last write began. */
@@ -199,6 +202,7 @@ export class DiskScope implements RecordPersistence {
     const names = copy.restore(header.copy)
     await this.#readEntries(file, header, some => {
       for (const [key, entry] of some) this.#restoreEntry(copy, header, key, entry)
+      if (!housekeeping.isNeeded) return
       housekeeping.restored(
         copy,
         some.map(([key]) => key).filter(key => !this.#altered.has(key)),
@@ -244,9 +248,15 @@ export class DiskScope implements RecordPersistence {
         this.#note(key)
       }
     })
+    const lacking = new Set<string>()
+    this.#lacking = lacking
+    await forEachInTurns(this.#disk.clock, copy.keys(), PER_TURN.keys, key => {
+      if (!found.has(key)) lacking.add(key)
+    })
+    this.#lacking = undefined
     if (this.#isDropped) return
-    finish(found)
-    for (const key of copy.keys()) if (!found.has(key)) this.#note(key)
+    finish(found, lacking)
+    for (const key of lacking) if (!found.has(key)) this.#note(key)
   }
 
   /** Undefined if the file has nothing of this scope that can be used. */
@@ -315,6 +325,7 @@ export class DiskScope implements RecordPersistence {
 
   #note(key: string): void {
     this.#disk.changed()
+    this.#lacking?.add(key)
     if (!this.#isInSync) return
     this.#altered.add(key)
     if (this.#altered.size <= this.#disk.waitingMax) return

@@ -1,5 +1,5 @@
-import type { Buffer } from 'node:buffer'
-import { readdir, readFile, rm, truncate } from 'node:fs/promises'
+import { Buffer } from 'node:buffer'
+import { open, readdir, readFile, rm, truncate } from 'node:fs/promises'
 import path from 'node:path'
 import type { ClassicLevel } from 'classic-level'
 import { isTableIntact, type Manifest, readLog, readManifest } from './level-format.js'
@@ -102,10 +102,10 @@ async function findCuts(folder: string, names: readonly string[]): Promise<Cut[]
   const needed = filesOf(manifest)
   const present = new Set(names)
   for (const name of needed) if (!present.has(name)) throw new PersistedFileError('damaged', `${name} is missing`)
-  for (const name of needed.filter(each => !LOG_NAME.test(each))) {
-    if (!isTableIntact(await readFile(path.join(folder, name))))
-      throw new PersistedFileError('damaged', `A checksum in ${name} is wrong`)
-  }
+  await checkTables(
+    folder,
+    needed.filter(name => !LOG_NAME.test(name)),
+  )
   const numbers = names.filter(name => LOG_NAME.test(name)).map(name => Number.parseInt(name, 10))
   const logs = numbers.filter(number => number >= manifest.log).sort((a, b) => a - b)
   return await cutsOfLogs(
@@ -113,6 +113,25 @@ async function findCuts(folder: string, names: readonly string[]): Promise<Cut[]
     logs.map(number => fileName(number, 'log')),
     present.has(NEW_LOG_MARK),
   )
+}
+
+/** All tables are read into the same memory. New memory for each would cause a full garbage collection after every few. */
+async function checkTables(folder: string, names: readonly string[]): Promise<void> {
+  let memory = Buffer.alloc(0)
+  for (const name of names) {
+    const file = await open(path.join(folder, name))
+    let length = 0
+    try {
+      const { size } = await file.stat()
+      if (size > memory.length) memory = Buffer.allocUnsafeSlow(2 * size)
+      for (let read = -1; read !== 0 && length < size; length += read)
+        read = (await file.read(memory, length, size - length)).bytesRead
+    } finally {
+      await file.close()
+    }
+    if (!isTableIntact(memory.subarray(0, length)))
+      throw new PersistedFileError('damaged', `A checksum in ${name} is wrong`)
+  }
 }
 
 async function cutsOfLogs(folder: string, logs: readonly string[], mayBeEmpty: boolean): Promise<Cut[]> {

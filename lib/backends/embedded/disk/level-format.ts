@@ -135,8 +135,8 @@ class Cursor {
   }
 }
 
-/** Four tables of CRC-32C, for four bytes in one step. */
-const CRC = Int32Array.from({ length: 1_024 }, (_, index) => {
+/** Eight tables of CRC-32C, for eight bytes in one step. */
+const CRC = Int32Array.from({ length: 2_048 }, (_, index) => {
   let crc = index & 255
   for (let bits = 8 + 8 * (index >> 8); bits > 0; bits--) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0)
   return crc
@@ -146,9 +146,15 @@ const CRC = Int32Array.from({ length: 1_024 }, (_, index) => {
 function checksum(bytes: Buffer, start: number, end: number): number {
   let crc = -1
   let at = start
-  for (; at + 4 <= end; at += 4) {
-    crc ^= bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
-    crc = CRC[768 + (crc & 255)]! ^ CRC[512 + ((crc >> 8) & 255)]! ^ CRC[256 + ((crc >> 16) & 255)]! ^ CRC[crc >>> 24]!
+  const words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+  const table = CRC
+  for (; at + 8 <= end; at += 8) {
+    const low = crc ^ words.getInt32(at, true)
+    const high = words.getInt32(at + 4, true)
+    crc = table[1_792 + (low & 255)]! ^ table[1_536 + ((low >> 8) & 255)]!
+    crc ^= table[1_280 + ((low >> 16) & 255)]! ^ table[1_024 + (low >>> 24)]!
+    crc ^= table[768 + (high & 255)]! ^ table[512 + ((high >> 8) & 255)]!
+    crc ^= table[256 + ((high >> 16) & 255)]! ^ table[high >>> 24]!
   }
   for (; at < end; at++) crc = CRC[(crc ^ bytes[at]!) & 255]! ^ (crc >>> 8)
   return (((~crc >>> 15) | (~crc << 17)) + 0xa282ead8) >>> 0

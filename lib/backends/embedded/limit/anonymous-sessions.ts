@@ -1,3 +1,4 @@
+import { QueueMap } from '../../../base/collections/queue-map.js'
 import type { Clock } from '../../../base/runtime/runtime.js'
 import { Warnings } from '../../../base/warnings.js'
 import type { RecordKey } from '../../../replication/model/record-key.js'
@@ -23,10 +24,7 @@ interface AnonymousSessionsDeps {
 export class AnonymousSessions {
   readonly #deps: AnonymousSessionsDeps
   /** When each session entered the queue. */
-  readonly #queue = new Map<RecordKey, number>()
-  /** One iterator serves many searches, because a new one would have to skip all deleted entries. */
-  #keys: Iterator<RecordKey, undefined> | undefined
-  #first: RecordKey | undefined
+  readonly #queue = new QueueMap<RecordKey, number>()
   readonly #warnings = new Warnings()
 
   constructor(deps: AnonymousSessionsDeps) {
@@ -38,23 +36,14 @@ export class AnonymousSessions {
     else if (!this.#queue.has(key)) this.#queue.set(key, Math.floor(this.#deps.clock.monotonic()))
   }
 
-  /** Call it when no search will follow soon. An iterator keeps the old tables of a Map in memory. */
-  release(): void {
-    this.#keys = undefined
-    this.#first = undefined
-  }
-
   oldest(): Session | undefined {
     const nowMs = Math.floor(this.#deps.clock.monotonic())
     for (let checks = 0; checks < CHECKS_MAX && this.#queue.size > 0; checks++) {
-      this.#keys ??= this.#queue.keys()
-      if (this.#first === undefined || !this.#queue.has(this.#first)) this.#first = this.#keys.next().value
-      const key = this.#first as RecordKey
+      const key = this.#queue.oldest() as RecordKey
       const session = this.#deps.view(key)
       if (session === 'later') return undefined
       const wasUsed = session !== undefined && nowMs - session.idleMs > (this.#queue.get(key) ?? 0) + PRECISION_MS
       if (session !== undefined && !wasUsed && this.#isAnonymous(session)) return session
-      this.#first = undefined
       this.#queue.delete(key)
       if (wasUsed) this.#queue.set(key, nowMs)
     }

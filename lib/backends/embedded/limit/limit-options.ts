@@ -1,7 +1,8 @@
 import { types } from 'node:util'
 import { custom, type RulesOf, resolve, wholeNumber } from '../../../base/options.js'
 import type { Runtime } from '../../../base/runtime/runtime.js'
-import type { RecordMemory } from '../../../replication/records/record-table.js'
+import type { RecordMemory } from '../../../replication/records/table-memory.js'
+import { OBJECT_BYTES_MAX } from '../../../replication/records/table-memory.js'
 import type { Session } from '../../../sessions/session/session.js'
 
 /** Limits the sessions that this member owns. At a limit, new sessions get status 503, and existing ones go on. */
@@ -61,6 +62,11 @@ export function limitsOf(
   const sessions = maxActiveSessions > 0 ? maxActiveSessions : Infinity
   if (maxMemoryBytes !== 'auto') return { sessions, bytes: maxMemoryBytes || Infinity, objectBytes: Infinity }
   return { sessions, ...autoOf(memory) }
+}
+
+/** The memory for sessions as objects. It is a small part of each limit, because an object counts three times as much as packed bytes. */
+export function objectBytesMaxOf({ bytes, objectBytes }: RecordMemory): number {
+  return Math.min(OBJECT_BYTES_MAX, bytes / 16, objectBytes / 4)
 }
 
 /** The memory for all counters and caches of a process: a quarter of what its sessions get by default. */

@@ -213,7 +213,6 @@ export class SessionLimit implements SessionRoom {
     this.#notices.announce(room)
     this.#repeat?.cancel()
     if (room !== 'free') this.#repeat = clock.setTimer(REPEAT_MS, () => this.#check(true))
-    else this.#repeat = clock.setTimer(REPEAT_MS, () => this.#anonymous?.release())
   }
 
   #warn(member: string): void {

@@ -29,6 +29,8 @@ interface NearCacheDeps {
     'topic' | 'ticks' | 'options' | 'isClosed' | 'owners' | 'silentMs' | 'hasOwners' | 'opened' | 'openingTimes'
   >
   readonly replication: ReplicaOptionsInput
+  /** See `TableMemory`. */
+  readonly objectBytesMax?: number | undefined
   /** How many records are kept, besides those that are watched. */
   readonly recordsMax: number
   isWatched(key: RecordKey): boolean
@@ -42,7 +44,7 @@ interface NearCacheDeps {
 export class NearCache {
   readonly #deps: NearCacheDeps
   /** Without recent deltas, because nobody asks for them here. */
-  readonly #limits = new SharedLimits({ ringBytes: 0 })
+  readonly #limits: SharedLimits
   /** Writes that too few owners acknowledged in time. */
   failedWrites = 0
   /** Those of them that no owner acknowledged. */
@@ -58,6 +60,7 @@ export class NearCache {
 
   constructor(deps: NearCacheDeps) {
     this.#deps = deps
+    this.#limits = new SharedLimits({ ringBytes: 0 }, deps.objectBytesMax)
     this.#used = new LRUCache({
       ...upTo(deps.recordsMax),
       dispose: (partition, key) => {

@@ -74,6 +74,8 @@ export interface PartitionedStoreDeps {
   /** For tests: which rules are on. */
   readonly rules?: Partial<PlacementRules>
   readonly replication: ReplicaOptionsInput
+  /** See `TableMemory`. */
+  readonly objectBytesMax?: number | undefined
   /** Persists the partitions. */
   readonly storage?: MemberStorage | undefined
   /** Size of the near cache, in records. */
@@ -117,6 +119,7 @@ export class PartitionedStore implements RecordStore {
       options,
       rules: { ...ALL_PLACEMENT_RULES, ...deps.rules },
       replication,
+      objectBytesMax: deps.objectBytesMax,
       persisted: new PersistedPartitions(deps.storage),
       start: deps.start,
       observer: deps.observer,
@@ -139,6 +142,7 @@ export class PartitionedStore implements RecordStore {
       hybridClock,
       partitions: this.partitions,
       replication,
+      objectBytesMax: deps.objectBytesMax,
       recordsMax: deps.nearCacheMax,
       isWatched: key => this.#accesses.watched.has(key),
       changed: change => this.#nearCacheChanged(change),

@@ -60,6 +60,8 @@ interface PartitionsDeps {
   readonly options: PlacementOptions
   readonly rules: PlacementRules
   readonly replication: ReplicaOptionsInput
+  /** See `TableMemory`. */
+  readonly objectBytesMax?: number | undefined
   readonly persisted: PersistedPartitions
   readonly start: StartKnowledge | undefined
   /** Whether this member has looked for others long enough, so that it opens only what it should own. */
@@ -120,7 +122,7 @@ export class Partitions implements TopicListener {
     this.#deps = deps
     this.#weight = deps.place.weight
     this.#isUsing = deps.place.holdsAll !== true
-    this.#limits = new SharedLimits(options)
+    this.#limits = new SharedLimits(options, deps.objectBytesMax)
     this.ticks = new SharedTicks(deps.clock, options, () => this.#ticker.hurry())
     this.#restMaxMs = options.stallFenceMs / 2
     this.topic = deps.openTopic(this)

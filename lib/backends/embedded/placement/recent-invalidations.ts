@@ -1,3 +1,4 @@
+import { QueueMap } from '../../../base/collections/queue-map.js'
 import type { RecordKey } from '../../../replication/model/record-key.js'
 import type { RecordChange, RemovalReason } from '../../../replication/model/record-store.js'
 
@@ -18,12 +19,12 @@ const EXPIRED: Invalidation = { reason: 'expired', last: NOTHING }
 
 /** Remembers how records have ended, because members that work with them ask a little later. */
 export class RecentInvalidations {
-  readonly #invalidations = new Map<RecordKey, Invalidation>()
+  readonly #invalidations = new QueueMap<RecordKey, Invalidation>()
 
   note({ key, reason = 'invalidated', before = NOTHING }: RecordChange): void {
     this.#invalidations.set(key, reason === 'expired' ? EXPIRED : { reason, last: shortReserved(before) })
     if (this.#invalidations.size > INVALIDATIONS_MAX)
-      this.#invalidations.delete(this.#invalidations.keys().next().value as RecordKey)
+      this.#invalidations.delete(this.#invalidations.oldest() as RecordKey)
   }
 
   /** How a record has ended that is known to have ended. */

@@ -87,17 +87,23 @@ export class IdChanges {
   }
 
   /** Call it for every change of the store. */
-  changed({ key, kind, names }: RecordChange): void {
+  changed({ key, kind, names, record }: RecordChange): void {
     if (kind === 'removed') this.#inConflict.delete(key)
-    else if (names.some(isCount)) this.check(key)
+    else if (!names.some(isCount)) return
+    else if (record === undefined) this.check(key)
+    else this.#judge(key, names, name => record.value(name))
   }
 
   check(key: RecordKey): void {
-    const total = this.#count(key, TOTAL)
+    const attributes = this.#deps.store.attributes(key)
+    if (attributes !== undefined) this.#judge(key, attributes.keys(), name => attributes.get(name))
+  }
+
+  #judge(key: RecordKey, names: Iterable<string>, read: (name: string) => Uint8Array | undefined): void {
+    const total = readNumber(read(TOTAL)) ?? 0
     if (total === 0) return
     let sum = 0
-    for (const name of this.#deps.store.attributes(key)?.keys() ?? [])
-      if (name.startsWith(BY)) sum += this.#count(key, name)
+    for (const name of names) if (name.startsWith(BY)) sum += readNumber(read(name)) ?? 0
     if (sum > total) this.#inConflict.add(key)
     else this.#inConflict.delete(key)
   }

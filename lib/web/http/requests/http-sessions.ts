@@ -1,5 +1,6 @@
 import { mapLimited } from '../../../base/collections/map-limited.js'
 import { SessionUnavailableError } from '../../../base/errors.js'
+import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { untilCaughtUp } from '../../../replication/repair/fresh-waits.js'
 import { type CommitClean, cleanCommits } from '../../../sessions/session/clean-commits.js'
 import { HistoryTable, RECENT_MS } from '../../../sessions/session/ids/history-table.js'
@@ -27,6 +28,9 @@ export type HttpHistory = Omit<
 > & {
   readonly notices: Pick<HistoryForHttp['notices'], 'send'>
 }
+
+/** How many sessions are visited in one turn of the event loop. */
+const AT_ONCE_MAX = 1_000
 
 /** The session manager of the HTTP layer. An application's own manager may lack optional members, which get defaults here. */
 export class HttpSessions {
@@ -155,9 +159,14 @@ export class HttpSessions {
     if (this.isCached(view)) this.#reloaded.delete(view)
   }
 
-  /** The ids of all sessions in the cluster with this prefix. At once if they are all here. See {@link SessionManager.scan}. */
+  /** Whether all sessions are here, and so few that one turn of the event loop can visit them. */
+  get hasFewLocally(): boolean {
+    return this.hasAllLocally && this.manager.size <= AT_ONCE_MAX
+  }
+
+  /** The ids of all sessions in the cluster with this prefix. At once if {@link hasFewLocally}. See {@link SessionManager.scan}. */
   scan(idPrefix: string): Iterable<string> | Promise<Iterable<string>> {
-    const scanned = this.hasAllLocally ? undefined : this.manager.scan?.(idPrefix)
+    const scanned = this.hasFewLocally ? undefined : this.manager.scan?.(idPrefix)
     return scanned ?? [...this.manager.ids()].filter(id => id.startsWith(idPrefix))
   }
 
@@ -166,6 +175,8 @@ export class HttpSessions {
     const ids = this.scan(idPrefix)
     if (!(ids instanceof Promise)) return void (await Promise.all([...ids].map(id => visit(id))))
     await mapLimited(await ids, async id => {
+      // Sessions that are here need no wait, and would block the event loop.
+      if (this.manager.size > AT_ONCE_MAX) await new Promise<void>(nextTurn)
       await this.peek(id)
       if (this.isUnknown(id)) throw new SessionUnavailableError()
       await visit(id)

@@ -560,7 +560,10 @@ export class StoredSessions<R = never> {
 
   /** Ends each of them. Rejects with a SessionUnavailableError if some may be left. */
   async clear(): Promise<void> {
-    await this.visitAll((_sid, view) => view.invalidate())
+    const endAll = (): Promise<void> => this.visitAll((_sid, view) => view.invalidate())
+    // Many sessions take many turns. The second pass finds those that have got a new id meanwhile.
+    if (this.sessions.hasAllLocally && !this.sessions.hasFewLocally) await endAll()
+    await endAll()
     if (await this.sessions.mayBeSplit())
       throw new SessionUnavailableError('A server cannot be reached, so its newest sessions may not have ended')
   }

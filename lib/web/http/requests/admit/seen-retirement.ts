@@ -1,3 +1,4 @@
+import { QueueMap } from '../../../../base/collections/queue-map.js'
 import { processWide } from '../../../../base/library-copies.js'
 import type { SessionManager } from '../../../../sessions/session/session-manager.js'
 import { copied } from '../../cookies/session-cookie.js'
@@ -12,7 +13,7 @@ const all = processWide('seenRetirements', () => new WeakMap<object, SeenRetirem
 /** Remembers which clients this member has just told to delete a `SeenCookie`. */
 export class SeenRetirements {
   /** By session id, oldest first. */
-  readonly #atMs = new Map<string, number>()
+  readonly #atMs = new QueueMap<string, number>()
   readonly #now: () => number
 
   private constructor(now: () => number) {
@@ -32,7 +33,7 @@ export class SeenRetirements {
 
   /** Returns false if there is no room, so that the cookie must stay. */
   add(id: string): boolean {
-    for (const oldest of this.#atMs.keys()) {
+    for (let oldest = this.#atMs.oldest(); oldest !== undefined; oldest = this.#atMs.oldest()) {
       if (this.isInFlight(oldest)) break
       this.#atMs.delete(oldest)
     }
