@@ -219,6 +219,8 @@ export class LocalCopy implements LimitedCopy {
     this.limits.add(this)
     this.#firstDelta = this.limits.recentDeltas.added
     this.records = new RecordTable(options.unpackedRecordsMax, this.limits.records, env.packsNew)
+    // Nobody asks a cache for its hashes, so its index would keep thousands of such objects.
+    this.records.packedChanged = () => this.buckets.update()
     this.emit = emit
   }
 

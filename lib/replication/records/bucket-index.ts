@@ -59,7 +59,7 @@ export class BucketIndex {
   }
 
   hash(bucket: number): Hash64 {
-    if (this.#changed.length > 0) this.#count()
+    if (this.#changed.length > 0) this.update()
     return hashOf(this.#halves[2 * bucket]!, this.#halves[2 * bucket + 1]!)
   }
 
@@ -69,7 +69,7 @@ export class BucketIndex {
   }
 
   remove(bucket: number, hash: Hash64): void {
-    if (this.#changed.length > 0) this.#count()
+    if (this.#changed.length > 0) this.update()
     if (this.#sorted.size > 0) this.#sorted.delete(bucket)
     this.replace(bucket, hash, ZERO_HASH)
   }
@@ -78,12 +78,13 @@ export class BucketIndex {
   changing(record: ChangedRecord): void {
     if (record.counted !== undefined) return
     // This must happen before the record joins the list, because the record has not changed yet.
-    if (this.#changed.length >= CHANGED_MAX) this.#count()
+    if (this.#changed.length >= CHANGED_MAX) this.update()
     record.counted = record.hash
     this.#changed.push(record)
   }
 
-  #count(): void {
+  /** Updates the hashes for the records that have changed, and lets go of these objects. */
+  update(): void {
     const changed = this.#changed
     this.#changed = []
     for (const record of changed) {

@@ -44,6 +44,8 @@ export class RecordTable {
   read: (key: RecordKey) => PackedRecord = () => {
     throw new Error('No record is passivated')
   }
+  /** Called when a record is packed that the `BucketIndex` still holds as an object. */
+  packedChanged: () => void = () => {}
   /** The record of the last lookup. One request looks up the same record several times. */
   #last: ReplicaRecord | undefined
 
@@ -267,6 +269,7 @@ export class RecordTable {
   #pack(record: ReplicaRecord): void {
     this.#entries.pack(record, this.#put(record))
     this.#unlist(record)
+    if (record.counted !== undefined) this.packedChanged()
   }
 
   /**

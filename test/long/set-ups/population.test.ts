@@ -1,4 +1,6 @@
 import { promisify } from 'node:util'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import test from 'ava'
 import { encodeText } from '../../../lib/channel/wire/text.js'
 import type { Cluster } from '../../../lib/index.js'
@@ -144,4 +146,38 @@ test('population: the next holder of a folder with many sessions stores those th
   }
   await group.settled(b.leave())
   t.is((await group.settled(group.join('a'))).sessions.size, 2_200)
+})
+
+test('population: at the limit, the search for an anonymous session takes short turns, and refuses only when it has failed', async t => {
+  let checks = 0
+  const isAnonymous = ({ principal }: { principal: string | undefined }): boolean =>
+    ++checks > 0 && principal === undefined
+  const group = await DELTA.start(t, { sessions: { maxActiveSessions: 2_101, isAnonymous } })
+  const [{ sessions, users }] = group.web
+  await logInMany(group, 2_100, [])
+  const guests = [sessions.create(), sessions.create()]
+  t.is(checks, 1_000)
+  await group.elapse(100)
+  guests.push(sessions.create())
+  t.deepEqual(
+    guests.map(({ isValid }) => isValid),
+    [false, true, true],
+  )
+  for (const guest of guests.slice(1)) users.login(guest, 'ann')
+  t.throws(() => sessions.create(), { code: 'SESSION_UNAVAILABLE' })
+})
+
+test('population: a web server keeps nothing of the sessions that its cache has packed', async t => {
+  const group = await EMBEDDED.find(({ name }) => name === 'servers')!.start(t, { sessions: { maxMemoryBytes: LIMIT } })
+  const [{ sessions }] = group.web
+  const loaded: WeakRef<object>[] = []
+  for (const id of await logInMany(group, 150)) {
+    await group.settled(sessions.load?.(id))
+    loaded.push(new WeakRef(sessions.find(id)!.pendingDelta.loaded))
+  }
+  await group.settled(undefined)
+  setFlagsFromString('--expose-gc')
+  runInNewContext('gc')()
+  const kept = loaded.filter(one => one.deref() !== undefined).length
+  t.true(kept < 50, `${kept} sessions`)
 })

@@ -5,8 +5,8 @@ import type { RecordKey } from '../../../replication/model/record-key.js'
 import type { RecordChange } from '../../../replication/model/record-store.js'
 import type { Session } from '../../../sessions/session/session.js'
 
-/** How many sessions one search checks, which takes some tens of milliseconds. The next search goes on from there. */
-const CHECKS_MAX = 10_000
+/** How many sessions one search checks, which takes about ten milliseconds. The next search goes on from there. */
+const CHECKS_MAX = 500
 /** Members know the time of the last access only this exactly. */
 const PRECISION_MS = 1_000
 
@@ -22,6 +22,8 @@ interface AnonymousSessionsDeps {
  * entered goes to the end again ("second chance"). One that is not anonymous leaves the queue until it changes.
  */
 export class AnonymousSessions {
+  /** Whether the last search has stopped before the end of the queue, without a result. */
+  isSearching = false
   readonly #deps: AnonymousSessionsDeps
   /** When each session entered the queue. */
   readonly #queue = new QueueMap<RecordKey, number>()
@@ -38,6 +40,7 @@ export class AnonymousSessions {
 
   oldest(): Session | undefined {
     const nowMs = Math.floor(this.#deps.clock.monotonic())
+    this.isSearching = false
     for (let checks = 0; checks < CHECKS_MAX && this.#queue.size > 0; checks++) {
       const key = this.#queue.oldest() as RecordKey
       const session = this.#deps.view(key)
@@ -47,6 +50,7 @@ export class AnonymousSessions {
       this.#queue.delete(key)
       if (wasUsed) this.#queue.set(key, nowMs)
     }
+    this.isSearching = this.#queue.size > 0
     return undefined
   }
 

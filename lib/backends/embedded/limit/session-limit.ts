@@ -156,7 +156,11 @@ export class SessionLimit implements SessionRoom {
 
   #room(): Room {
     if (this.#reached() === undefined) return 'free'
-    return this.#anonymous?.oldest() === undefined ? 'full' : 'evicts'
+    if (this.#anonymous?.oldest() !== undefined) return 'evicts'
+    if (this.#anonymous?.isSearching !== true) return 'full'
+    // A search through many logins takes several turns. Until it has failed once, it refuses nobody.
+    this.#checkSoon()
+    return this.#announced === 'full' ? 'full' : 'evicts'
   }
 
   /** Ends anonymous sessions to make room for one with so many bytes. Returns the owners of the last one. */
