@@ -12,11 +12,14 @@ const STARTING_MS = 600_000
 
 /** A message about one session. By default it has the present time. */
 export type Outgoing = Pick<SessionMessage, 'kind' | 'fullId' | 'data'> &
-  Partial<Pick<SessionMessage, 'atMs' | 'label'>>
+  Partial<Pick<SessionMessage, 'atMs' | 'label'>> & {
+    /** What is still true of the message, if it must be repeated. Undefined: nothing. Default: all of it. */
+    readonly current?: () => Partial<SessionMessage> | undefined
+  }
 
 interface Change {
   readonly lane: number
-  readonly messages: readonly SessionMessage[]
+  readonly messages: readonly (SessionMessage & Outgoing)[]
   readonly encoded: readonly Buffer[]
   /** The member that a new one would ask for the sessions. */
   readonly donor: Peer | undefined
@@ -89,9 +92,18 @@ export class Broadcast {
       const done = (isApplied: boolean): void => this.#responded(change, peer, isApplied)
       const whenDue = (): Buffer | undefined =>
         this.#awaitsDonor(change) ? undefined : encodeMessage({ ...message, atMs: this.#clock.wall() })
+      const again = (): Buffer | undefined => {
+        const current = message.current === undefined ? {} : message.current()
+        return current && encodeMessage({ ...message, ...current })
+      }
       peer
         .lane(lane)
-        .send(encoded[at] as Buffer, at === messages.length - 1 ? done : undefined, mayBeStarting ? whenDue : undefined)
+        .send(
+          encoded[at] as Buffer,
+          at === messages.length - 1 ? done : undefined,
+          mayBeStarting ? whenDue : undefined,
+          peer.node === undefined ? again : undefined,
+        )
     }
   }
 

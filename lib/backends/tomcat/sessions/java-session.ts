@@ -60,6 +60,16 @@ export class JavaSession {
       if (note !== undefined) this[note] = value
     }
   }
+
+  /** Whether no later action has replaced the value of this one. */
+  shows({ type, name, isRemoval, value: given }: Action): boolean {
+    const value = isRemoval ? undefined : given
+    if (type === 'attribute') return this.attributes.get(name) === value
+    if (type === 'principal') return this.principal === value
+    if (type === 'maxInterval') return this.maxIdleSeconds === numberIn(value)
+    const note = type === 'note' ? NOTES.get(name) : undefined
+    return note === undefined || this[note] === value
+  }
 }
 
 function numberIn(value: StoredValue | undefined): number {

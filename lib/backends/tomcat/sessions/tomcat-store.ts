@@ -109,8 +109,9 @@ export class TomcatStore implements RecordStore {
     // Without a limit in the first delta, Tomcat would use that of its own context.
     const actions = this.#actionsFor(session, new Map([[MAX_INACTIVE, undefined], ...writes]), stamp)
     for (const action of actions) session.apply(action)
-    const created: Outgoing = { kind: 'created', fullId, atMs: session.createdAtMs }
-    const bytes = this.#deps.broadcast.send(laneOf(fullId), [created, deltaOf(fullId, actions, stamp)], send)
+    const current = () => (this.#held.get(held.key) === undefined ? undefined : {})
+    const created: Outgoing = { kind: 'created', current, fullId, atMs: session.createdAtMs }
+    const bytes = this.#deps.broadcast.send(laneOf(fullId), [created, deltaOf(session, fullId, actions, stamp)], send)
     const held = table.add(session, 'local')
     noteOwn(held, own)
     return { key: held.key, dot: stamp, stamp, bytes }
@@ -128,7 +129,7 @@ export class TomcatStore implements RecordStore {
     const actions = this.#actionsFor(session, writes, stamp)
     // The new id goes first, so that the old one never belongs to a session that is logged in.
     const renamed: Outgoing[] = fullId === old ? [] : [{ kind: 'renamed', fullId: old, data: encodeNewId(fullId) }]
-    const bytes = broadcast.send(held.lane, [...renamed, deltaOf(fullId, actions, stamp)], send)
+    const bytes = broadcast.send(held.lane, [...renamed, deltaOf(session, fullId, actions, stamp)], send)
     order.admit(key, actions, clock.wall())
     noteOwn(held, own)
     table.change(held, actions, 'local', fullId)
@@ -187,8 +188,14 @@ function noteOwn(held: HeldSession, writes: AttributeWrites): void {
   }
 }
 
-function deltaOf(fullId: string, actions: readonly Action[], dot: Stamp): Outgoing {
-  return { kind: 'delta', fullId, data: encodeDelta(fullId, actions), label: writeLabel({ dot }) }
+function deltaOf(session: JavaSession, fullId: string, actions: readonly Action[], dot: Stamp): Outgoing {
+  const current = () => ({
+    data: encodeDelta(
+      fullId,
+      actions.filter(action => session.shows(action)),
+    ),
+  })
+  return { kind: 'delta', current, fullId, data: encodeDelta(fullId, actions), label: writeLabel({ dot }) }
 }
 
 function checkedId(id: string): string {

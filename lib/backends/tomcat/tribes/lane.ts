@@ -7,6 +7,8 @@ const CONNECT_TIMEOUT_MS = 3_000
 const IDLE_MS = 30_000
 /** The memory of a waiting message besides its bytes. */
 const MESSAGE_OVERHEAD = 300
+/** Tomcat's limit is 10 s, by its own clock. */
+const TOO_OLD_MS = 9_000
 
 /** What a {@link Lane} needs. */
 export interface LaneDeps {
@@ -14,6 +16,8 @@ export interface LaneDeps {
   readonly to: Endpoint
   /** Called when a message leaves, because Tomcat refuses an encrypted one that is older than 10 s. */
   frame(message: Buffer): Buffer
+  /** Whether a Tomcat drops such an old message. It acknowledges it all the same. */
+  readonly dropsOld?: boolean | undefined
   /** A connection could not be opened. */
   failed(end: StreamEnd): void
 }
@@ -21,7 +25,8 @@ export interface LaneDeps {
 interface Queued {
   readonly message: Buffer
   readonly done: ((isApplied: boolean) => void) | undefined
-  readonly whenDue: (() => Buffer | undefined) | undefined
+  whenDue: (() => Buffer | undefined) | undefined
+  readonly again: (() => Buffer | undefined) | undefined
   next?: Queued
 }
 
@@ -34,6 +39,7 @@ export class Lane {
   #stream: Stream | undefined
   /** When the lane last made progress, or got work while it had none. */
   #movedAtMs = 0
+  #writtenAtMs = 0
   #isHeldBack = false
   #isClosed = false
 
@@ -46,10 +52,13 @@ export class Lane {
     return this.#first === undefined || this.#isHeldBack ? 0 : this.#deps.runtime.clock.monotonic() - this.#movedAtMs
   }
 
-  /** `whenDue` holds the lane back until it returns the bytes to send in place of `message`. */
-  send(message: Buffer, done?: Queued['done'], whenDue?: Queued['whenDue']): void {
+  /**
+   * `whenDue` holds the lane back until it returns the bytes to send in place of `message`. `again` returns what to repeat, if the
+   * message may have been dropped as too old.
+   */
+  send(message: Buffer, done?: Queued['done'], whenDue?: Queued['whenDue'], again?: Queued['again']): void {
     if (this.#isClosed) return done?.(false)
-    const queued = { message, done, whenDue }
+    const queued = { message, done, whenDue, again }
     this.queuedBytes += message.length + MESSAGE_OVERHEAD
     if (this.#last !== undefined) this.#last.next = queued
     this.#last = queued
@@ -99,12 +108,20 @@ export class Lane {
     this.#isHeldBack = bytes === undefined
     if (bytes === undefined) return
     this.#stream ??= this.#connect()
+    this.#writtenAtMs = this.#deps.runtime.clock.monotonic()
     this.#stream.write(this.#deps.frame(bytes))
   }
 
   #acknowledged(body: Buffer): void {
     const queued = this.#first
     if (queued === undefined || this.#isHeldBack) return
+    const { dropsOld, runtime } = this.#deps
+    const repeated =
+      dropsOld && runtime.clock.monotonic() - this.#writtenAtMs > TOO_OLD_MS ? queued.again?.() : undefined
+    if (repeated !== undefined) {
+      queued.whenDue = () => repeated
+      return this.#begin(queued)
+    }
     this.queuedBytes -= queued.message.length + MESSAGE_OVERHEAD
     this.#begin(queued.next)
     queued.done?.(ACK.equals(body))

@@ -14,7 +14,7 @@ const GIVE_UP_MS = 60_000
 const QUEUED_BYTES_MAX = 64 * 2 ** 20
 
 /** What {@link Peers} needs. */
-export interface PeersDeps extends Pick<LaneDeps, 'runtime' | 'frame'> {
+export interface PeersDeps extends Pick<LaneDeps, 'runtime' | 'frame' | 'dropsOld'> {
   readonly dropTime: number
   heard?(peer: Peer): void
   /** A member is here that has been running while it was not known. */
@@ -112,7 +112,12 @@ export class Peers {
   #add(member: TribesMember): Peer | undefined {
     const { runtime, frame, dropTime, returned } = this.#deps
     if (this.#all.size >= PEERS_MAX) return undefined
-    const peer: Peer = new Peer(member, { runtime, frame, failed: end => end === 'refused' && this.remove(peer) })
+    const peer: Peer = new Peer(member, {
+      runtime,
+      frame,
+      dropsOld: this.#deps.dropsOld,
+      failed: end => end === 'refused' && this.remove(peer),
+    })
     this.#all.set(peer.address, peer)
     const nowMs = runtime.clock.monotonic()
     const unknownSinceMs = this.#lostAtMs.get(peer.address) ?? this.#joinedAtMs

@@ -86,6 +86,7 @@ export class TribesChannel {
       runtime,
       dropTime,
       frame: this.#frame,
+      dropsOld: settings.chain.some(link => typeof link === 'object' && link.hasTimestamp),
       heard: listener.heard,
       returned: listener.returned,
     })
