@@ -65,6 +65,7 @@ export type {
 } from './sessions/users/user-lists.js'
 export {
   type EndAllOptions,
+  type EndAllReceipt,
   type LoginOptions,
   type UserSessionEndedEvent,
   Users,

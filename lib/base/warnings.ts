@@ -69,6 +69,8 @@ export const WARNINGS = {
   TRIBELINE_PORT: { subjects: 1, isPerProcess: true },
   /** For each kind of failure, until PostgreSQL is available again. */
   TRIBELINE_POSTGRES: { subjects: 20 },
+  TRIBELINE_NO_PRINCIPALS: { subjects: 1, isPerProcess: true },
+  TRIBELINE_INHERITED_ATTRIBUTES: { subjects: 1, isPerProcess: true },
   TRIBELINE_PRINCIPAL_DROPPED: { subjects: 1, isPerProcess: true },
   TRIBELINE_QUORUM: { subjects: 1 },
   TRIBELINE_REBALANCE_STOPPED: {},

@@ -28,6 +28,7 @@ import { whyOf } from '../sessions/session/session-invalidation.js'
 import { clientLogoutCheck, memberLogoutCheck } from '../sessions/session/stored-logouts.js'
 import { UnstoredEnds, unstoredEnds } from '../sessions/session/unstored-ends.js'
 import { LocalIndex } from '../sessions/users/local-index.js'
+import { UnnamedUsers } from '../sessions/users/unnamed-users.js'
 import { UserRecords } from '../sessions/users/user-records.js'
 import { Users } from '../sessions/users/users.js'
 import type { WithTables } from '../state/sync/table-storage.js'
@@ -151,11 +152,13 @@ export class SessionLayer {
     const hasDiskProblem = (): boolean => this.diskProblem !== undefined
     const hasQueued = (id: string): boolean => backend.hasQueued?.(id) === true
     unstoredEnds.set(this.sessions, new UnstoredEnds({ clock, checkLogout, hasDiskProblem, hasQueued }))
+    const unnamed = new UnnamedUsers(channel, this.sessions, index)
     this.users = new Users(
       {
         ...environment,
         sessions: this.sessions,
         receipts: options.sessions,
+        foundNone: () => void unnamed.check(),
         latency,
         oldStores: new Migrations({
           ...environment,

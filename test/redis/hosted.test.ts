@@ -1,11 +1,14 @@
 import test from 'ava'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
+import { AdminService } from '../../lib/admin/index.js'
+import { connectRedisLayout } from '../../lib/backends/redis/index.js'
 import type { Cluster } from '../../lib/index.js'
 import { UNNAMED } from '../../lib/sessions/session/write-token.js'
 import { hostedSuite, servesAll } from '../conformance/hosted-suite.js'
 import { fasterRuntime } from '../helpers/faster-runtime.js'
 import { until } from '../helpers/loopback-cluster.js'
+import { patientRuntime } from '../helpers/patient-runtime.js'
 import { begin, look } from '../postgres/postgres-group.js'
 import { clientOf, PACKAGES, redisGroup } from './redis-group.js'
 
@@ -75,3 +78,29 @@ for (const client of PACKAGES) {
     t.is((await Promise.all([look(a, id), begin(a, { n: 2 })]))[0], 1)
   })
 }
+
+test('an access during an outage reaches Redis afterwards, counts from its own time, and recreates no session', async t => {
+  const { admin, gate, member } = await redisGroup(t)
+  const runtime = patientRuntime()
+  const a = await member('a', { runtime, sessions: { maxInactiveInterval: 30 } })
+  const [used, deleted] = [await begin(a, { n: 1 }), await begin(a, { n: 2 })]
+  const keyOf = (id: string): string => `tl:{${id.slice(-4)}}${id}`
+  const idleFor = (ms: number): Promise<void> => until(() => Number(a.sessions.find(used)?.idleMs) > ms)
+  const views = [used, deleted].map(id => a.sessions.find(id)!)
+  await idleFor(3_500)
+  gate.shut()
+  await until(() => a.stats().database?.problem !== undefined)
+  for (const view of views) view.touch()
+  await Promise.all([admin.del(keyOf(deleted)), admin.pexpire(keyOf(used), 20_000)])
+  await idleFor(3_000)
+  gate.open()
+  await until(async () => (await admin.pttl(keyOf(used))) > 20_000)
+  t.true((await admin.pttl(keyOf(used))) <= 30_000)
+  t.is(await admin.exists(keyOf(deleted)), 0)
+})
+
+test('logout --all does not report a success while the option reads imports sessions', async t => {
+  const a = await (await redisGroup(t)).member('a', { home: { reads: connectRedisLayout() } })
+  const [result] = await AdminService.of(a).ask('endAllSessions', {})
+  t.regex(String(result?.answer?.problems), /option reads/)
+})

@@ -2,6 +2,7 @@ import { ProtocolError } from '../../base/errors.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import type { Channel } from '../../channel/channel.js'
 import type { MemberId } from '../../channel/membership/member.js'
+import { inOrder } from '../../channel/rpc/responder.js'
 import type { RpcChannel } from '../../channel/rpc/rpc-channel.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { WriteOptions } from '../../replication/model/record-store.js'
@@ -52,7 +53,10 @@ export class MemberIndex implements SessionIndex {
 
   constructor(deps: MemberIndexDeps) {
     this.#deps = deps
-    this.#rpc = deps.channel.rpc(TOPIC, request => respond(deps.local, request))
+    this.#rpc = deps.channel.rpc(
+      TOPIC,
+      inOrder(request => respond(deps.local, request)),
+    )
   }
 
   async scan({ idPrefix, cursor, limit }: ScanQuery): Promise<Page<string>> {
@@ -101,8 +105,10 @@ export class MemberIndex implements SessionIndex {
       const mayMiss = receipt.outcome === 'met' && receipt.wanted > 0 && (!isCovered() || hasLostReplica())
       send.settled?.(mayMiss ? { ...receipt, outcome: 'unknown' } : receipt)
     }
+    // The question goes first, so that the owners still have the sessions when they count them.
+    const missed = this.#loginsElsewhere(principal, except)
     local.revoke(principal, except, { ...send, settled })
-    return this.#loginsElsewhere(principal, except)
+    return missed
   }
 
   /**
@@ -114,12 +120,19 @@ export class MemberIndex implements SessionIndex {
     const { local, hosts } = channel
     const to = hosts.map(({ id }) => id)
     const beganMs = clock.monotonic()
+    const own = this.#deps.local.byPrincipal([principal])
     const lists = await this.#request(to, { kind: 'sessions', principals: [principal] }, isSessionsResponse, TIMEOUT_MS)
     const sessions = distinct(lists.flat(2)).filter(
       one => !isOpeningOf(local.id, one.stamp.origin) && !isSpared(one, except),
     )
+    const found = distinct([(await own).items, ...lists].flat(2)).flatMap(one => (isSpared(one, except) ? [] : one.id))
     // A member without sessions refuses at once. Only one that hangs or is cut off lets the time run out.
-    return { sessions, signOns: [], isComplete: lists.length === to.length || clock.monotonic() - beganMs < TIMEOUT_MS }
+    return {
+      found,
+      sessions,
+      signOns: [],
+      isComplete: lists.length === to.length || clock.monotonic() - beganMs < TIMEOUT_MS,
+    }
   }
 
   close(): void {

@@ -89,6 +89,7 @@ export class DatabaseBackend implements SessionBackend {
     this.index = new DatabaseIndex(
       this.#sessions,
       typeof sessions.copies === 'number' ? Math.max(1, sessions.copies) : 1,
+      readFormer !== undefined,
     )
     replicated.onChange(change => {
       if (change.kind !== 'removed' || change.reason === 'moved') return

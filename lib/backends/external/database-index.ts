@@ -25,11 +25,13 @@ export class DatabaseIndex implements SessionIndex {
     endSessions: (principal, key, why) =>
       void this.#end(principal, why, ({ signOn }) => signOn === key).catch(() => {}),
   }
+  readonly readsFormer: boolean
   readonly #store: DatabaseStore
   readonly #copies: number
 
   /** `copies`: how many servers must have a write by default. */
-  constructor(store: DatabaseStore, copies: number) {
+  constructor(store: DatabaseStore, copies: number, readsFormer: boolean) {
+    this.readsFormer = readsFormer
     this.#copies = copies
     this.#store = store
   }
@@ -71,7 +73,7 @@ export class DatabaseIndex implements SessionIndex {
     const ending = this.#end(principal, 'forced', one => !isSpared(one, except), { ...send, copies: wanted })
     const ended = await ending.catch(() => undefined)
     settle(ended?.copies.reduce((least, copies) => Math.min(least, copies), wanted) ?? 0, ended === undefined)
-    return { sessions: [], signOns: ended?.signOns ?? [], isComplete: true }
+    return { found: ended?.ids, sessions: [], signOns: ended?.signOns ?? [], isComplete: true }
   }
 
   /** Call it when a record without a session id is removed. If this member has ended a sign-on, its sessions end. */
@@ -87,9 +89,10 @@ export class DatabaseIndex implements SessionIndex {
     why: string,
     selects: (session: Pick<SessionSummary, 'id' | 'signOn'>) => boolean,
     send?: WriteOptions,
-  ): Promise<{ copies: number[]; signOns: string[] }> {
+  ): Promise<{ ids: string[]; copies: number[]; signOns: string[] }> {
     const selected = (await this.#store.sessionsOf(principal)).filter(selects)
-    const copies = await this.#store.endAll(new Set(selected.map(({ id }) => id)), why, send)
-    return { copies, signOns: selected.flatMap(({ signOn }) => signOn ?? []) }
+    const ids = [...new Set(selected.map(({ id }) => id))]
+    const copies = await this.#store.endAll(ids, why, send)
+    return { ids, copies, signOns: selected.flatMap(({ signOn }) => signOn ?? []) }
   }
 }

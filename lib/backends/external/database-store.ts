@@ -27,6 +27,7 @@ import { DatabaseReceipt } from './database-receipt.js'
 import type { DatabaseRecord, Sent } from './database-record.js'
 import { DatabaseWriter } from './database-writer.js'
 import type { FormerSession } from './former-session.js'
+import { MissedRenewals } from './missed-renewals.js'
 import { keyOf, SessionCache } from './session-cache.js'
 import { CONTINUED_MARK, type DatabaseDeps, type Reply, type SessionDatabase, TIMEOUT_MS } from './session-database.js'
 import { loginStamp } from './stored-session.js'
@@ -88,6 +89,7 @@ export class DatabaseStore implements RecordStore {
   readonly #deps: DatabaseStoreDeps
   readonly #cache: SessionCache
   readonly #writer: DatabaseWriter
+  readonly #missedRenewals: MissedRenewals
   readonly #failsFast: boolean
   readonly #warnings = new Warnings()
   readonly #reads = new Map<string, Read>()
@@ -126,6 +128,12 @@ export class DatabaseStore implements RecordStore {
       cache: this.#cache,
       failsFast: this.#failsFast,
     })
+    this.#missedRenewals = new MissedRenewals(clock, deps.cachedSessions, (record, ageMs) =>
+      this.activity.during(async database => {
+        if ((await database.renew?.(record.storedId, record.known, ageMs))?.kind === 'found')
+          database.wasRead(record, true)
+      }),
+    )
     this.activity = new Activity({
       clock,
       database: this.database,
@@ -304,7 +312,9 @@ export class DatabaseStore implements RecordStore {
     record.usedAtMs = this.#deps.clock.monotonic()
     if (record.usedAtMs < record.renewAtMs) return
     record.renewAtMs = Number.POSITIVE_INFINITY
-    void this.#read(record.id)
+    void this.#read(record.id).then(outcome => {
+      if ((outcome === 'old' || outcome === 'busy') && !this.#isClosed) this.#missedRenewals.add(record)
+    })
   }
 
   /** From now on this member learns soon if the session ends. */
@@ -324,6 +334,7 @@ export class DatabaseStore implements RecordStore {
         `This member has left, and ${product} has not confirmed the last changes of ${this.pending} sessions.`,
       )
     }
+    this.#missedRenewals.close()
     this.activity.close()
     this.#writer.close()
     this.database.close()

@@ -106,6 +106,8 @@ export interface SessionDatabase {
   }
   /** `known`: see {@link SessionChange.known}. */
   read(id: string, known: string, isAccess: boolean): Promise<Reply>
+  /** As {@link read}, for an access so long ago. Only if copies are shown in an outage. It never shortens a session, and creates none. */
+  renew?(id: string, known: string, ageMs: number): Promise<Reply>
   /** The reply to a read is in the copy now. If it was an access, the session must live on. */
   wasRead(copy: SessionCopy, isAccess: boolean): void
   write(change: SessionChange, copies: CopiesWanted): Promise<Written>

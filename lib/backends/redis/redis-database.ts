@@ -88,6 +88,12 @@ export class RedisDatabase implements SessionDatabase {
     return this.#link.run(this.#settings.layout.call(READ, id, [known, isAccess ? this.#time() : ''])).then(replyOf)
   }
 
+  async renew(id: string, known: string, ageMs: number): Promise<Reply> {
+    return replyOf(
+      await this.#link.run(this.#settings.layout.call(READ, id, [known, this.#time(), String(Math.ceil(ageMs))])),
+    )
+  }
+
   /** The script may have extended the lifetime of the session. If this fails, the next read or write tries again. */
   wasRead(copy: SessionCopy): void {
     this.#users.list(copy)?.catch(() => {})

@@ -40,13 +40,14 @@ local function ended(why)
 end
 
 -- Uses are only told after a tenth of the interval. So the database waits a tenth longer.
+-- 'age' says how many milliseconds ago the use was, if it is reported late.
 -- A read goes on if the server refuses writes. A later access renews the session then.
-local function renew(now, always)
+local function renew(now, always, age)
   local call = always and redis.call or redis.pcall
   local life = redis.call('HMGET', key, '~maxInactive', '~endsAt')
   local idle = tonumber(life[1] or '')
   local ends = tonumber(life[2] or '')
-  local ttl = idle and idle * 1100
+  local ttl = idle and math.max(1, idle * 1100 - (age or 0))
   if ends and (not ttl or ends - now < ttl) then ttl = ends - now end
   if not ttl then
     call('PERSIST', key)
@@ -118,7 +119,7 @@ export const READ: SessionScript = sessionScript(
   `
 local why = redis.call('HGET', key, '~end')
 if why then return ended(why) end
-if ARGV[2] ~= '' then renew(tonumber(ARGV[2]), false) end
+if ARGV[2] ~= '' then renew(tonumber(ARGV[2]), false, tonumber(ARGV[3] or '')) end
 return changes(ARGV[1], {})
 `,
 )

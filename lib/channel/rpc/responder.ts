@@ -50,6 +50,14 @@ class Incoming extends Dated {
   }
 }
 
+const handlersInOrder = new WeakSet<object>()
+
+/** Marks a quick handler that must run before the caller's next message is delivered. It must reject instead of throwing. */
+export function inOrder<H extends (request: unknown) => Promise<unknown>>(handler: H): H {
+  handlersInOrder.add(handler)
+  return handler
+}
+
 /** Runs the handler of one RPC, and delivers its replies. */
 export class Responder {
   handler: AbortableRpcHandler | undefined
@@ -81,9 +89,10 @@ export class Responder {
       this.#awaited.set(keyOf(id, from), request)
       if (Number.isFinite(timeoutMs)) application.deadlines.add(request, timeoutMs as number)
     }
+    const handle = (): unknown => handler(value, from, request.context())
     // The handler may be slow, but the interceptor chain must not wait.
-    Promise.resolve()
-      .then(() => handler(value, from, request.context()))
+    const handled = handlersInOrder.has(handler) ? Promise.resolve(handle()) : Promise.resolve().then(handle)
+    handled
       .then(reply => this.#send(request, encodeMessage(['reply', id, reply])))
       .catch(error => this.#fail(request, error))
       .finally(() => {

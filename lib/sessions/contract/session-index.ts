@@ -76,6 +76,8 @@ export interface SessionIndex {
   /** Ends all sessions of a principal. `send.settled` gets the receipt, as for any other write. The caller ends what is returned. */
   // biome-ignore lint/suspicious/noConfusingVoidType: an index that misses nothing returns nothing.
   revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): Promise<MissedLogins> | void
+  /** Whether requests also take over sessions of another library, which no search finds. */
+  readonly readsFormer?: boolean
   /** Only for a database. */
   readonly signOns?: StoredSignOns
 }
@@ -89,6 +91,8 @@ export interface StoredSignOns {
 
 /** Logins on other members that may not have reached this one before a revocation. */
 export interface MissedLogins {
+  /** The ids of all sessions that were found, also of those that have ended. Default: those on this member. */
+  readonly found?: readonly string[] | undefined
   readonly sessions: readonly SessionSummary[]
   readonly signOns: readonly RecordKey[]
   /** False if a member has not responded. */

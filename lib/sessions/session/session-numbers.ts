@@ -2,6 +2,9 @@ import { Buffer } from 'node:buffer'
 import { InvalidOptionError, InvalidStateError } from '../../base/errors.js'
 import { decodeNumber } from '../../channel/wire/text.js'
 
+/** Reserved attribute: when the session ends even if it is used, in milliseconds of the group's clock. */
+export const ENDS_AT = '\u0000endsAt'
+
 /** Encodes an interval in whole seconds. Undefined: never. */
 export function writeInterval(seconds: number): Uint8Array | undefined {
   if (typeof seconds !== 'number' || Number.isNaN(seconds) || seconds > MAX_INTERVAL_SECONDS) {

@@ -27,6 +27,7 @@ import type { SessionCounters } from './session-counters.js'
 import type { SessionDirectory } from './session-directory.js'
 import { CONTINUED, endsLineage, type InvalidateOptions, invalidationWrites } from './session-invalidation.js'
 import { isSuccessor, type SessionRoom } from './session-room.js'
+import { userOf } from './session-signals.js'
 import { unavailable } from './temporary.js'
 import type { UnstoredEnds } from './unstored-ends.js'
 
@@ -168,6 +169,8 @@ export class SessionWriter {
     const send = this.#sending(session, options)
     const issued = store.write(key, writes, send)
     if (issued === undefined) return this.#sent(session, issued, send) ?? this.#discarded(session, writes.keys())
+    const former = writes.has(PRINCIPAL) ? userOf(delta.base(PRINCIPAL)) : undefined
+    if (former !== undefined && former !== userOf(writes.get(PRINCIPAL))) this.#deps.history?.userLeft(key, former)
     if (values !== undefined) for (const [stored, value] of values) delta.adopt(stored, value)
     this.#stored(session, key, writes)
     this.#large.check(writes, delta.scope)

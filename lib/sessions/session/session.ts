@@ -11,7 +11,7 @@ import { checkPrincipal, LOGIN, PRINCIPAL, ROLES } from './principal.js'
 import type { SessionCodec } from './session-codec.js'
 import { type DeltaTerms, SessionDelta } from './session-delta.js'
 import type { InvalidateOptions } from './session-invalidation.js'
-import { readNumber, writeInterval, writeNumber } from './session-numbers.js'
+import { ENDS_AT, readNumber, writeInterval, writeNumber } from './session-numbers.js'
 import type { SessionSignals } from './session-signals.js'
 import { writeToken } from './write-token.js'
 
@@ -19,8 +19,9 @@ import { writeToken } from './write-token.js'
 export const PUBLIC_ID = '\u0000id'
 /** Reserved attribute: when the session was created, in milliseconds since the epoch, as decimal text. */
 export const CREATED = '\u0000created'
-/** Reserved attribute: when the session ends even if it is used, in milliseconds of the group's clock. */
-export const ENDS_AT = '\u0000endsAt'
+/** Reserved attribute: the idle timeout that was set, if the rest of the `maxLifetime` has shortened it. */
+export const UNCAPPED_IDLE = '\u0000uncappedIdle'
+export { ENDS_AT }
 
 /** The session id among the attributes of a record. Undefined if the record is no session. */
 export function idIn(attributes: AttributeWrites | undefined): string | undefined {
@@ -181,11 +182,9 @@ export class Session {
     const interval = writeInterval(seconds)
     // Sessions past their `maxLifetime` are only removed when they are opened, so this one must expire too.
     const left = endsInMs === undefined ? undefined : Math.max(1, Math.ceil(endsInMs / 1000))
-    const never = interval === undefined
-    this.#delta.setReserved(
-      MAX_INACTIVE,
-      left !== undefined && (never || left < seconds) ? writeNumber(left) : interval,
-    )
+    const isCapped = left !== undefined && (interval === undefined || left < seconds)
+    this.#delta.setReserved(MAX_INACTIVE, isCapped ? writeNumber(left) : interval)
+    if (left !== undefined) this.#delta.setReserved(UNCAPPED_IDLE, isCapped ? (interval ?? writeNumber(0)) : undefined)
   }
 
   /**
@@ -260,14 +259,14 @@ export class Session {
   }
 
   /**
-   * Aborts when the session ends, on any member. Its `reason` is a {@link SessionEndedError}, which says why. Use it to
-   * close WebSockets and event streams that belong to the session.
+   * Aborts when the session ends, reaches its `maxLifetime` or loses its user, on any member. Its `reason` is a
+   * {@link SessionEndedError}, which says why. Use it to close WebSockets and event streams that belong to the session.
    */
   get signal(): AbortSignal {
     if (!this.#valid || (this.#key !== undefined && !this.#backing.holds(this.#key))) {
       return this.#abortController?.signal ?? AbortSignal.abort(new SessionEndedError('unknown'))
     }
-    if (this.#key !== undefined) return this.#backing.signals.of(this.#key)
+    if (this.#key !== undefined) return this.#backing.signals.of(this.#key, this.#delta.base(PRINCIPAL))
     this.#abortController ??= new AbortController()
     return this.#abortController.signal
   }
@@ -347,8 +346,7 @@ export class Session {
     if (endsAt === undefined || (own !== undefined && own <= endsAt)) return
     this.setReserved(ENDS_AT, bytes)
     // Setting the interval again shortens it to the remaining time.
-    const { maxInactiveInterval } = this
-    this.maxInactiveInterval = maxInactiveInterval
+    this.maxInactiveInterval = readNumber(this.reserved(UNCAPPED_IDLE)) ?? this.maxInactiveInterval
   }
 
   /** @internal */

@@ -14,7 +14,7 @@ import { invalidationWrites } from '../session/session-invalidation.js'
 import type { SessionManager } from '../session/session-manager.js'
 import { CHECK_LEAST_MS, CHECK_MAX_MS } from './enforcement.js'
 import { decodeLogin, type LoginPolicy, surplusOf } from './login-policy.js'
-import { checkValid, type LoginWriteOptions, type LoginWriter, loginAttributes } from './login-writer.js'
+import { checkValid, type LoginTerms, type LoginWriter, loginAttributes } from './login-writer.js'
 import { distinct, type GroupLogin, loginsOf } from './session-summaries.js'
 import { TaskList } from './task-list.js'
 import type { UserRecords } from './user-records.js'
@@ -81,12 +81,12 @@ export class LoginLimits {
     session: Session,
     principal: string,
     policy: LoginPolicy,
-    options: LoginWriteOptions,
+    { replaces, ...options }: LoginTerms,
   ): Promise<SendReceipt> {
     const { logins, receipts } = this.#deps
     const { maxSessions, whenFull } = policy
     if (whenFull === 'refuse') {
-      const others = (await this.#logins(principal)).filter(login => !has(login, session.key))
+      const others = (await this.#logins(principal)).filter(login => !has(login, session.key ?? replaces?.key))
       if (others.length >= maxSessions) throw new LoginRefusedError(maxSessions)
       checkValid(this.#deps.sessions, session)
     }
@@ -96,13 +96,14 @@ export class LoginLimits {
     const receipt = logins.write(session, principal, policy, ack === undefined ? options : { ...options, ack })
     const { key } = session
     if (receipt === undefined || key === undefined) throw new SessionInvalidError(session.id)
+    if (whenFull !== 'refuse') replaces?.end()
     // If too few members acknowledge the login, it is written all the same. The caller gets the error at the end.
     const isConfirmed = await receipt.then(
       ({ outcome }) => outcome === 'met',
       () => false,
     )
     if (!isConfirmed) this.#again([principal])
-    if (await this.#admits(principal, key)) return receipt
+    if (await this.#admits(principal, key, replaces?.key)) return receipt
     logins.rollBack(session, before)
     throw new LoginRefusedError(maxSessions)
   }
@@ -125,7 +126,7 @@ export class LoginLimits {
   }
 
   /** Ends what is above the limit after a login. Returns false if that login itself must be rolled back. */
-  async #admits(principal: string, session: RecordKey): Promise<boolean> {
+  async #admits(principal: string, session: RecordKey, replaced: RecordKey | undefined): Promise<boolean> {
     const { index, records } = this.#deps
     const {
       items: [found = []],
@@ -133,7 +134,7 @@ export class LoginLimits {
     } = await index.byPrincipal([principal])
     // It may be that no owner with this login has responded.
     const own = records.summarize(session)
-    const logins = this.#joined([...found, ...(own === undefined ? [] : [own])])
+    const logins = this.#joined([...found.filter(({ key }) => key !== replaced), ...(own === undefined ? [] : [own])])
     const surplus = surplusOf(logins)
     const refuses = logins.find(login => has(login, session))?.policy?.whenFull === 'refuse'
     if (!refuses) await this.#endAll(principal, surplus)

@@ -12,7 +12,7 @@ import type { SessionManager } from '../session/session-manager.js'
 import { type Enforcement, LocalEnforcement, ORPHAN_MS } from './enforcement.js'
 import { checkDistributedPolicy, LoginLimits, type LoginLimitsDeps } from './login-limits.js'
 import type { LoginPolicy } from './login-policy.js'
-import { type LoginWriteOptions, LoginWriter } from './login-writer.js'
+import { type LoginTerms, LoginWriter } from './login-writer.js'
 import { isAwake, OwnerEnforcement } from './owner-enforcement.js'
 import { SIGN_ON, type UserLogin, type UserRecords } from './user-records.js'
 
@@ -22,12 +22,7 @@ export interface LoginStrategy {
   /** Defaults for the acknowledgement of a revocation. */
   readonly revocation: CommitOptions
   /** See `Users.login`. */
-  login(
-    session: Session,
-    principal: string,
-    policy: LoginPolicy,
-    options: LoginWriteOptions,
-  ): Promise<SendReceipt> | undefined
+  login(session: Session, principal: string, policy: LoginPolicy, options: LoginTerms): Promise<SendReceipt> | undefined
   /** Whether a sign-on may still have a session that has not expired. */
   isInUse(signOn: RecordKey): boolean
   /** Call it if a record is new or changed. `concernsUsers`: see `UserRecords.changed`. */
@@ -65,7 +60,8 @@ export function localLogins(deps: StrategyDeps): LoginStrategy {
     revocation: {},
     login(session, principal, policy, options) {
       const { maxSessions, whenFull } = policy
-      const isOther = ({ sessions }: UserLogin): boolean => sessions.length > 0 && !sessions.includes(session.key ?? '')
+      const isOther = ({ sessions }: UserLogin): boolean =>
+        sessions.length > 0 && !sessions.includes(session.key ?? options.replaces?.key ?? '')
       if (maxSessions > 0 && whenFull === 'refuse' && records.logins(principal).filter(isOther).length >= maxSessions) {
         throw new LoginRefusedError(maxSessions)
       }

@@ -7,7 +7,8 @@ import { type AttributeWrites, MAX_INACTIVE } from '../../replication/model/reco
 import type { CommitOptions } from '../session/delta-manager-options.js'
 import { LOGIN, PRINCIPAL, ROLES, writeRoles } from '../session/principal.js'
 import { ENDS_AT, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
-import type { SessionEnvironment } from '../session/session-environment.js'
+import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
+import { LIFETIME, LIFETIME_NAMES, lifetimeOf, startLifetime } from '../session/session-lifetime.js'
 import type { SessionManager } from '../session/session-manager.js'
 import type { Enforcement } from './enforcement.js'
 import { encodeLogin, type LoginPolicy } from './login-policy.js'
@@ -24,6 +25,14 @@ export interface LoginWriteOptions extends Omit<CommitOptions, 'storeEmpty'> {
   readonly signOn?: boolean
   /** The roles of the principal in this session; see `Users.rolesOf`. Default: none. */
   readonly roles?: readonly string[]
+}
+
+/** What only the HTTP layer knows of a login. */
+export interface LoginTerms extends LoginWriteOptions {
+  /** The session whose place the new one takes. It does not count towards the limit, and ends when the login is admitted. */
+  readonly replaces?: { readonly key: RecordKey | undefined; end(): void } | undefined
+  /** Whether the `maxLifetime` goes on, although the session had no user. */
+  readonly keepsDeadline?: boolean
 }
 
 interface LoginWriterDeps extends SessionEnvironment {
@@ -62,7 +71,7 @@ export class LoginWriter {
     session: Session,
     principal: string,
     policy: LoginPolicy,
-    { keepId, signOn, roles = [], ...send }: LoginWriteOptions,
+    { keepId, signOn, roles = [], replaces, keepsDeadline, ...send }: LoginTerms,
   ): Promise<SendReceipt> | undefined {
     const { clock, records, enforcement, sessions, store } = this.#deps
     const note = encodeLogin({ atMs: clock.wall(), policy })
@@ -71,6 +80,9 @@ export class LoginWriter {
     const link = signOnOf(session)
     const isSame = link !== undefined && records.signOns.text(link) === principal
     const isAgain = key !== undefined && keepId !== true && session.principal === principal
+    const restarts =
+      keepsDeadline !== true && (before.get(PRINCIPAL) ?? session.pendingDelta.base(PRINCIPAL)) === undefined
+    if (restarts) startLifetime(session, lifetimeOf(session), clusterTimeOf(this.#deps)())
     session.principal = principal
     const begun = signOn === true && !isSame ? this.#beginSignOn(principal, note, session) : undefined
     session.setReserved(LOGIN, note)
@@ -94,7 +106,8 @@ export class LoginWriter {
       void this.#lost.rollBack(login)
     })
     if (isAgain) sessions.history?.loggedInAgain(id, session.id)
-    if (isSame) store.write(link, new Map([[LOGIN, note]]))
+    replaces?.end()
+    if (isSame) store.write(link, new Map([[LOGIN, note], ...(restarts ? deadlineOf(session) : [])]))
     else if (link !== undefined) enforcement.unlinked(link, 'local', 'logout', formerPrincipal)
     enforcement.flush()
     return receipt
@@ -116,20 +129,28 @@ export class LoginWriter {
   #beginSignOn(principal: string, note: Uint8Array, session: Session): RecordKey {
     const { random, store, signOnsExpire } = this.#deps
     const id = Buffer.from(random.bytes(SIGN_ON_ID_BYTES)).toString('base64url')
-    const endsAt = session.reserved(ENDS_AT)
     const interval = signOnsExpire ? session.reserved(MAX_INACTIVE) : undefined
-    const writes = new Map([
+    const writes = new Map<string, Uint8Array | undefined>([
       [SIGN_ON_ID, encodeText(id)],
       [SUBJECT, encodeText(principal)],
       [LOGIN, note],
-      ...(endsAt === undefined ? [] : ([[ENDS_AT, endsAt]] as const)),
+      ...deadlineOf(session),
       ...(interval === undefined ? [] : ([[MAX_INACTIVE, interval]] as const)),
     ])
     return store.create(writes).key
   }
 }
 
+/** The attributes with which a sign-on ends when the `maxLifetime` of this session does. */
+function deadlineOf(session: Session): (readonly [string, Uint8Array | undefined])[] {
+  return session.endsInMs === undefined ? [] : [ENDS_AT, LIFETIME].map(name => [name, session.reserved(name)])
+}
+
 /** What a login changes in a session. */
 export function loginAttributes(session: Session): AttributeWrites {
-  return new Map([PUBLIC_ID, PRINCIPAL, ROLES, LOGIN, SIGN_ON].map(name => [name, session.reserved(name)]))
+  return new Map(
+    [PUBLIC_ID, PRINCIPAL, ROLES, LOGIN, SIGN_ON, ...(session.endsInMs === undefined ? [] : LIFETIME_NAMES)].map(
+      name => [name, session.reserved(name)],
+    ),
+  )
 }

@@ -1,10 +1,12 @@
+import { mapLimited } from '../../base/collections/map-limited.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
 import type { ReplicatedStore, WriteOptions } from '../../replication/model/record-store.js'
 import type { MissedLogins, SessionIndex, SessionSummary } from '../contract/session-index.js'
+import { isSpared } from '../contract/session-index.js'
 import type { PendingReceipt } from '../session/receipts.js'
 import type { Session } from '../session/session.js'
-import { invalidationWrites } from '../session/session-invalidation.js'
+import { invalidationWrites, type ToldWhy } from '../session/session-invalidation.js'
 import type { SessionManager } from '../session/session-manager.js'
 import { ignorable } from '../session/temporary.js'
 import { writeToken } from '../session/write-token.js'
@@ -31,6 +33,19 @@ interface RevocationsDeps {
   readonly oldStores?: OldStores
 }
 
+/** One call of `Users.endAll`. */
+interface Revocation {
+  readonly principal: string
+  /** The session that goes on. */
+  readonly kept: Session | undefined
+  readonly send: PendingReceipt<undefined>
+  /** Gets the ids of the sessions that end. */
+  readonly found: Set<string>
+}
+
+/** How long a logout waits for a member that hangs. */
+const SIGN_OFF_MS = 200
+
 /** Carries out `Users.endAll`. The index ends the logins that this member knows of. The others end one by one. */
 export class Revocations {
   readonly #deps: RevocationsDeps
@@ -39,29 +54,34 @@ export class Revocations {
     this.#deps = deps
   }
 
-  /** `kept`: the session that goes on. */
-  revoke(principal: string, kept: Session | undefined, send: PendingReceipt<undefined>): Promise<SendReceipt> {
+  revoke(call: Revocation): Promise<SendReceipt> {
     const { oldStores } = this.#deps
-    if (oldStores?.areWritten) return ignorable(this.#revokeInBoth(oldStores, principal, kept, send))
-    return this.#revoke(principal, kept, send)
+    return oldStores?.areWritten ? ignorable(this.#revokeInBoth(oldStores, call)) : this.#revoke(call)
+  }
+
+  /** See `signOffs`. */
+  signOff(signOns?: readonly RecordKey[]): Promise<unknown> {
+    const { enforcement, records } = this.#deps
+    const keys = signOns ?? [...records.signOns.texts()].flatMap(principal => records.signOns.keys(principal))
+    return mapLimited(keys, key => {
+      const ended = this.#end(key, { ack: 'applied', copies: 'all', timeoutMs: SIGN_OFF_MS }, 'signOff')
+      enforcement.flush()
+      return ended
+    })
   }
 
   /** The cluster comes second, because a further attempt needs its copies to find the ids. */
-  async #revokeInBoth(
-    oldStores: OldStores,
-    principal: string,
-    kept: Session | undefined,
-    send: PendingReceipt<undefined>,
-  ): Promise<SendReceipt> {
+  async #revokeInBoth(oldStores: OldStores, call: Revocation): Promise<SendReceipt> {
+    const { principal, kept } = call
     const { items, isComplete } = await this.#deps.index.byPrincipal([principal])
     await oldStores.delete(items.flat().flatMap(({ id }) => (id === kept?.id ? [] : id)))
-    const receipt = await this.#revoke(principal, kept, send)
+    const receipt = await this.#revoke(call)
     return receipt.outcome === 'met' && (oldStores.areRead || !isComplete)
       ? { ...receipt, outcome: 'unknown' }
       : receipt
   }
 
-  #revoke(principal: string, kept: Session | undefined, send: PendingReceipt<undefined>): Promise<SendReceipt> {
+  #revoke({ principal, kept, send, found }: Revocation): Promise<SendReceipt> {
     const { enforcement, index, records, sessions, store } = this.#deps
     const except = kept && { id: kept.id, key: kept.key, signOn: signOnOf(kept) }
     const spared = (kept && sessions.history?.spare(kept)) ?? []
@@ -74,14 +94,18 @@ export class Revocations {
       if (send.ack === 'none' || receipt.outcome !== 'met') send.settled(receipt, isLost)
       else void completed.then(isComplete => send.settled(isComplete ? receipt : { ...receipt, outcome: 'unknown' }))
     }
+    const here = records.sessions.keys(principal).flatMap(key => records.summarize(key) ?? [])
     const missed = index.revoke(principal, except, { ...send, settled })
+    const counted = Promise.resolve(send.ack === 'none' ? undefined : missed).then(logins => {
+      for (const id of logins?.found ?? here.filter(one => !isSpared(one, except)).map(({ id }) => id)) found.add(id)
+    })
     decide(missed?.then(logins => this.#endMissed(principal, logins, send, endContinuations)) ?? true)
     enforcement.flush()
     // An external backend ends only sessions. A sign-on that is left would log the user in again.
     for (const signOn of records.signOns.keys(principal)) {
       if (signOn !== except?.signOn) store.invalidate(signOn, undefined, invalidationWrites('forced'))
     }
-    return send.promise()
+    return ignorable(send.promise().then(receipt => counted.then(() => receipt)))
   }
 
   /** Resolves to whether they have ended for certain. Never rejects. */
@@ -118,11 +142,10 @@ export class Revocations {
     return await this.#end(key, send)
   }
 
-  #end(key: RecordKey, send: WriteOptions): Promise<boolean> {
+  #end(key: RecordKey, send: WriteOptions, why: ToldWhy = 'forced'): Promise<boolean> {
     return new Promise(resolve => {
       const settled = ({ outcome }: SendReceipt): void => resolve(outcome === 'met')
-      if (this.#deps.store.invalidate(key, { ...send, settled }, invalidationWrites('forced')) === undefined)
-        resolve(true)
+      if (this.#deps.store.invalidate(key, { ...send, settled }, invalidationWrites(why)) === undefined) resolve(true)
     })
   }
 }

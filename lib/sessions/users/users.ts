@@ -22,6 +22,7 @@ import { SafeEmitter } from '../session/safe-emitter.js'
 import { ENDS_AT, idIn, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
 import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
 import { type InvalidateOptions, type SessionWhy, whyOf } from '../session/session-invalidation.js'
+import { LIFETIME } from '../session/session-lifetime.js'
 import type { SessionCause, SessionManager } from '../session/session-manager.js'
 import { readNumber } from '../session/session-numbers.js'
 import type { LogoutCheck } from '../session/stored-logouts.js'
@@ -35,6 +36,8 @@ import { distributedLogins, localLogins } from './login-strategy.js'
 import { checkValid, type LoginWriteOptions, signOnOf } from './login-writer.js'
 import { tellCaller } from './own-ends.js'
 import { type OldStores, Revocations } from './revocations.js'
+import { signOffs } from './sign-offs.js'
+import { namingUsers } from './unnamed-users.js'
 import {
   type ListPrincipalsOptions,
   type PrincipalList,
@@ -71,6 +74,12 @@ export interface EndAllOptions extends Omit<CommitOptions, 'storeEmpty' | 'detec
   readonly except?: Session
 }
 
+/** The result of {@link Users.endAll}. */
+export interface EndAllReceipt extends SendReceipt {
+  /** How many sessions were found, without those that `except` spares. It counts at most 1,000 on each member. */
+  readonly sessions: number
+}
+
 /** What Users needs from its cluster. */
 export interface UsersDeps extends SessionEnvironment {
   readonly sessions: SessionManager
@@ -84,6 +93,8 @@ export interface UsersDeps extends SessionEnvironment {
   /** Default: the store has all sessions. */
   readonly backend?: UsersBackend
   readonly oldStores?: OldStores
+  /** Called if `endAll` has found no session. @internal */
+  readonly foundNone?: () => void
 }
 
 /**
@@ -148,6 +159,7 @@ export class Users {
       enforcement: this.#enforcement,
     })
     this.#receipts = new Receipts(deps.receipts, () => {}, deps)
+    signOffs.set(deps.sessions, signOns => this.#revocations.signOff(signOns))
   }
 
   /** Returns views of the principal's sessions that have not expired, in no particular order. */
@@ -196,6 +208,7 @@ export class Users {
    * a new id, unless `keepId` is set. If the principal already has `maxSessions` sessions, the oldest ones end or this
    * login is refused, depending on `whenFull`. An unused session counts until it is removed.
    *
+   * If the session had no principal, its `maxLifetime` starts again.
    * If the session belonged to another principal, its attributes are kept. End that session first if the new principal
    * must not see them. With express-session, see `sessionOf` of `tribeline/express`.
    *
@@ -248,14 +261,14 @@ export class Users {
    * Ends all sessions of the principal on every member. This includes sessions on members that are disconnected now and return
    * within a day. Later logins stay: on this member those after the call, on others those after its result.
    *
-   * The receipt tells which members know of it. Its outcome is not `met`
+   * The receipt tells how many sessions were found, and which members know of it. Its outcome is not `met`
    * if the owners of some sessions cannot be reached, or a member has `migrate: { read: 'store' }`. The promise rejects with a
    * SessionUnavailableError if a database or the old store of a migration is unavailable.
    *
    * @throws {InvalidOptionError} if the principal is not a string of 1 to 256 bytes, or `except` is no session of the cluster
    * @throws {InvalidStateError} if this member has left the group
    */
-  endAll(principal: string, options: EndAllOptions = {}): Promise<SendReceipt> {
+  endAll(principal: string, options: EndAllOptions = {}): Promise<EndAllReceipt> {
     checkPrincipal(principal)
     warnOfUnknown(options, [...COMMIT_NAMES, 'except'])
     this.#checkStarted()
@@ -266,8 +279,13 @@ export class Users {
     }
     const send = this.#receipts.of(undefined, { ...this.#strategy.revocation, ...options })
     tellCaller(session => session.principal === principal && session.id !== kept?.id)
-    const revoke = (): Promise<SendReceipt> => this.#revocations.revoke(principal, kept, send)
-    return this.#deps.checkLogout?.(revoke) ?? revoke()
+    const found = new Set<string>()
+    const revoke = (): Promise<SendReceipt> => this.#revocations.revoke({ principal, kept, send, found })
+    const counted = (receipt: SendReceipt): EndAllReceipt => {
+      if (found.size === 0) this.#deps.foundNone?.()
+      return { ...receipt, sessions: found.size }
+    }
+    return ignorable((this.#deps.checkLogout?.(revoke) ?? revoke()).then(counted))
   }
 
   /** Returns the principal of a sign-on, by the id in its cookie. Undefined if it has ended or is unknown here. */
@@ -304,6 +322,8 @@ export class Users {
     session.principal = principal
     session.setReserved(SIGN_ON, encodeText(key))
     session.endBy(this.#deps.store.attribute(key, ENDS_AT))
+    if (session.reserved(LIFETIME) === undefined)
+      session.setReserved(LIFETIME, this.#deps.store.attribute(key, LIFETIME))
     session.changeId()
     return principal
   }
@@ -434,6 +454,7 @@ export class Users {
     const concernsUsers = records.changed(change)
     this.#strategy.changed(change, concernsUsers)
     if (!concernsUsers) return
+    if (records.sessions.size === 1) namingUsers.add(this.#deps.sessions)
     const link = records.linked.text(key)
     if (signOnBefore !== undefined && signOnBefore !== link) this.#enforcement.unlinked(signOnBefore, cause)
     if (link !== undefined) this.#enforcement.linked(link, cause)

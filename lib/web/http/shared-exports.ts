@@ -11,6 +11,7 @@ export type { OwnCookie } from './requests/use/own-cookie.js'
 export type {
   ExpressMembers,
   RegenerateOptions,
+  RequestLoginOptions,
   RequestSession,
   RequestSessionMethods,
 } from './requests/use/request-session.js'

@@ -9,27 +9,15 @@ import { get, type HttpResponse, type Jar } from '../../simulation/http/memory-h
 import { checkRule } from '../../simulation/ids/id-checker.js'
 import { loginSite, type Order } from '../../simulation/ids/login-site.js'
 
-const SEEDS = seeds(40)
-/**
- * Some other seeds break rules 2 and 3 in the races that the logins guide lists as limits, or exceed the share of exceptions for rule 5.
- * So these rules keep their seeds. They run first, because earlier episodes change the timing of later ones.
- */
-const FIXED_SEEDS = [...SEEDS.keys()]
-const RUNS = [
-  [2, FIXED_SEEDS],
-  [3, FIXED_SEEDS],
-  [5, FIXED_SEEDS],
-  [1, SEEDS],
-  [4, SEEDS],
-] as const
-const SET_UPS = [...EMBEDDED.filter(({ isDurable, kind }) => !isDurable && kind !== 'servers'), ...EXTERNAL]
+const SEEDS = seeds(Number(process.env.ID_SEEDS ?? 40))
+const SET_UPS = [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTERNAL]
 
 for (const setUp of SET_UPS) {
   for (const mount of ['middleware', 'store'] as const) {
     test(`session ids: ${setUp.name}, ${mount}: the five rules hold for interleaved browsers`, async t => {
       const group = await setUp.start(t)
-      for (const [rule, ofRule] of RUNS) {
-        const { violations, excused } = await checkRule(group, mount, rule, ofRule)
+      for (const rule of [1, 2, 3, 4, 5]) {
+        const { violations, excused } = await checkRule(group, mount, rule, SEEDS)
         t.deepEqual(violations, [])
         t.true(excused <= SEEDS.length / 4, `rule ${rule} has ${excused} exceptions`)
       }

@@ -11,7 +11,7 @@ const SLOT_MS = 300
 const NEW_IDS: readonly Action[] = ['keep', 'changeId']
 const HARMLESS: readonly Action[] = ['read', 'write', ...NEW_IDS]
 const LOGOUTS: readonly Action[] = ['logout', 'message']
-const LOGINS: readonly Action[] = ['passport', 'login']
+const LOGINS: readonly Action[] = ['passport', 'login', 'loginAnew']
 
 /** A request and its response. Without `page`, it has failed. */
 interface Visit extends Order {
@@ -50,7 +50,9 @@ class Episode {
   }
 
   pick<T>(items: readonly T[]): T {
-    const usable = items.filter(item => this.mount === 'middleware' || (item !== 'login' && item !== 'changeId'))
+    const usable = items.filter(
+      item => this.mount === 'middleware' || !['login', 'loginAnew', 'changeId'].includes(item as Action),
+    )
     return usable[this.#random.uint32() % usable.length] as T
   }
 
@@ -122,7 +124,7 @@ class Episode {
   }
 }
 
-/** For each rule of the logins guide, whether it has held. A string names an accepted exception. */
+/** For each rule of the logins guide, whether it has held. A string names one of the races that the page on guarantees lists. */
 const RULES: Readonly<Record<number, (run: Episode) => Promise<boolean | string>>> = {
   async 1(run) {
     const stranger = await run.begin(run.pick(['write', 'passport']))
@@ -166,6 +168,8 @@ const RULES: Readonly<Record<number, (run: Episode) => Promise<boolean | string>
       run.mount === 'store'
     )
       return 'a slow response that has a user keeps its cookie'
+    if (others.some(({ action, page, timesMs }) => action === 'keep' && page !== undefined && timesMs[2] > respondedMs))
+      return 'a slow regenerate that keeps attributes replaces the cookie'
     const isBetween = ({ action, timesMs: [, ms] }: Visit): boolean =>
       !['read', 'write'].includes(action) && ms < respondedMs && (ms > actedMs || login.action === 'login')
     return others.some(isBetween) && 'the session was ended or replaced before the login has responded'

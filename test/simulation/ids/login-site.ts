@@ -23,7 +23,17 @@ export interface Page {
   readonly left?: string
 }
 
-export type Action = 'read' | 'write' | 'keep' | 'changeId' | 'logout' | 'message' | 'passport' | 'login' | 'endAll'
+export type Action =
+  | 'read'
+  | 'write'
+  | 'keep'
+  | 'changeId'
+  | 'logout'
+  | 'message'
+  | 'passport'
+  | 'login'
+  | 'loginAnew'
+  | 'endAll'
 
 const secret = 'signs the cookies of the login site'
 const principalOf = (session: { readonly user?: string }): string | undefined => session.user
@@ -61,6 +71,10 @@ export function loginSite(cluster: Cluster, mount: Mount, sleep: (ms: number) =>
       message: () => beginWith({ cart: 'logged out' }),
       passport: () => beginWith({ user, privileges: login }),
       login: () => Object.assign(request.session, { user, privileges: login }).login(user),
+      loginAnew: () =>
+        request.session
+          .login(user, { keep: ['cart'] })
+          .then(() => Object.assign(request.session, { user, privileges: login })),
       endAll: async () => context.assert((await cluster.users.endAll(user)).outcome === 'met', 503),
     }
     if (before > 0) await sleep(before)

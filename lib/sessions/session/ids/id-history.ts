@@ -8,7 +8,7 @@ import { PRINCIPAL } from '../principal.js'
 import { CREATED, idIn, PUBLIC_ID, type Session } from '../session.js'
 import { CONTINUED, whyOf } from '../session-invalidation.js'
 import { readNumber } from '../session-numbers.js'
-import { type CookieChange, digestOf, type HistoryTable } from './history-table.js'
+import { type CookieChange, digestOf, EVERYBODY, type HistoryTable } from './history-table.js'
 import { ENDED, type HistoryDeps, Lineages, NO_SUCCESSORS } from './lineages.js'
 import type { Notices } from './notices.js'
 
@@ -21,8 +21,13 @@ const FORM = /^[0-9a-z]{1,11}\.[\w-]{12}$/
 const [LOGIN_WAIT_MS, OTHER_WAIT_MS] = [200, 20]
 
 /** The history as a session manager offers it. An application's own manager may lack the optional members. */
-export type HistoryForHttp = Omit<IdHistory, 'awaitOwners' | 'isStandalone' | 'notices'> &
-  Partial<Pick<IdHistory, 'awaitOwners' | 'isStandalone'>> & { readonly notices: Omit<Notices, 'roundTrip'> }
+export type HistoryForHttp = Omit<
+  IdHistory,
+  'awaitOwners' | 'isStandalone' | 'notices' | 'endSuccessors' | 'userLeft' | 'onUserLeft'
+> &
+  Partial<Pick<IdHistory, 'awaitOwners' | 'isStandalone' | 'endSuccessors'>> & {
+    readonly notices: Omit<Notices, 'roundTrip'>
+  }
 
 /** Turns operations on sessions into facts for all members. The README of this folder explains them. */
 export class IdHistory {
@@ -177,6 +182,22 @@ export class IdHistory {
     for (const lineage of spared) this.notices.tell('spared', lineage)
     this.notices.tell('endAfterPrincipal', digestOf(principal))
     this.notices.send()
+  }
+
+  /** For a logout of all users, whose scan can miss a session that changes its id. `end` gets the new ids that this member knows. */
+  async endSuccessors(end: (ids: string[]) => Promise<unknown>): Promise<void> {
+    await end(this.table.lineagesOf(EVERYBODY).flatMap(lineage => this.table.get(lineage)?.successors?.newIds ?? []))
+    this.notices.tell('endAfterPrincipal', EVERYBODY)
+    await this.notices.sendWithin(LOGIN_WAIT_MS)
+  }
+
+  /** Call it if a session goes on without its user, whose name has this digest. A near cache hears only of ends otherwise. */
+  userLeft(key: RecordKey, principal: string): void {
+    if (this.#deps.backend.topology.placement() !== undefined) this.notices.tell('userLeft', key, principal)
+  }
+
+  onUserLeft(listener: Lineages['userLeft']): void {
+    this.#lineages.userLeft = listener
   }
 
   /** Ends the lineage of a stored session on all members, unless another session continues it. */

@@ -52,6 +52,7 @@ export class Lineages {
   /** The records of ended lineages, and their keys, the oldest first. */
   readonly ended: StringIndex
   readonly endedKeys: Set<RecordKey> = new Set()
+  userLeft: (key: RecordKey, principal: string) => void = () => {}
   readonly #deps: HistoryDeps
   readonly #toEnd = new Set<string>()
   #isStopped = false
@@ -110,6 +111,7 @@ export class Lineages {
     else if (fact[0] === 'endAfterId') this.#endAfter(name)
     else if (fact[0] === 'endLoginsAfterId') for (const id of table.get(name)?.logins ?? []) this.#endRenamed(id)
     else if (fact[0] === 'endAfterPrincipal') for (const lineage of table.lineagesOf(name)) this.#endSuccessors(lineage)
+    else if (fact[0] === 'userLeft') this.userLeft(name, fact[2])
     else if (fact[0] === 'written') this.#noteWrite(name)
     else if (fact[0] === 'cookie') {
       const length = noteChange(table, name, { kind: fact[2], atMs: table.now(), next: fact[3] })
@@ -130,7 +132,7 @@ export class Lineages {
     const known = this.table.get(lineage)?.successors ?? NO_SUCCESSORS
     this.table.edit(lineage).successors = {
       formerIds: latest(known.formerIds, formerIds),
-      principal,
+      principal: principal || known.principal,
       newIds: latest(known.newIds, newIds),
       isRenamed: known.isRenamed || isRenamed,
     }

@@ -17,6 +17,7 @@ export type Fact =
   | readonly [kind: 'ended' | 'spared', lineage: string]
   | readonly [kind: 'endAfterId' | 'endLoginsAfterId', id: string]
   | readonly [kind: 'endAfterPrincipal', principal: string]
+  | readonly [kind: 'userLeft', key: string, principal: string]
   | readonly [kind: 'written', token: string]
 
 /** How long facts wait for their response. A login through a store takes three round trips. */
@@ -135,6 +136,7 @@ const LENGTHS = new Map([
   ['copied', 4],
   ['renamed', 4],
   ['loggedInAgain', 3],
+  ['userLeft', 3],
 ])
 
 function parsed(text: string): Fact[] | undefined {

@@ -1,8 +1,12 @@
 import { Buffer } from 'node:buffer'
 import type { Session } from '../../../sessions/session/session.js'
-import { lifetimeSeconds, MAX_INTERVAL_SECONDS } from '../../../sessions/session/session-numbers.js'
+import { uncappedIdleOf } from '../../../sessions/session/session-lifetime.js'
+import { lifetimeSeconds, MAX_INTERVAL_SECONDS, readNumber } from '../../../sessions/session/session-numbers.js'
 
-/** Reserved attribute: `1` if the cookie stays when the browser closes, `0` if not. Default: the option `cookie`. */
+/**
+ * Reserved attribute: `1` if the cookie stays when the browser closes, `0` if not. Default: the option `cookie`. The seconds that were set
+ * follow the `1`, except in sessions of 0.5.0 and before.
+ */
 const IS_LASTING = '\u0000cookieLasts'
 const YES = Buffer.from('1')
 const NO = Buffer.from('0')
@@ -23,11 +27,25 @@ export function hasOwnMaxAge(session: Session): boolean {
   return session.reserved(IS_LASTING) !== undefined
 }
 
+/** Where the idle timeout comes from if a session's cookie has no lifetime of its own. */
+export interface IdleDefaults {
+  readonly options: { readonly maxAge?: number }
+  readonly sessions: { readonly defaultIdleSeconds: number }
+}
+
 /**
- * Lets a session and its cookie end after so many milliseconds without access, from one second to a hundred years. Null:
- * the cookie ends when the browser closes, and the session's lifetime stays as it is. Stored with the next write.
+ * Lets a session and its cookie end after so many milliseconds without access, from one second to a hundred years. Null: the cookie
+ * ends when the browser closes, and an idle timeout that came from it gives way to the default. Stored with the next write.
  */
-export function setCookieMaxAge(session: Session, maxAgeMs: number | null): void {
+export function setCookieMaxAge(session: Session, maxAgeMs: number | null, { options, sessions }: IdleDefaults): void {
   if (maxAgeMs !== null) session.maxInactiveInterval = lifetimeSeconds(maxAgeMs)
-  session.setReserved(IS_LASTING, maxAgeMs === null ? NO : YES)
+  else if (hasIdleTimeoutOfCookie(session, options)) session.maxInactiveInterval = sessions.defaultIdleSeconds
+  session.setReserved(IS_LASTING, maxAgeMs === null ? NO : Buffer.from(`1${lifetimeSeconds(maxAgeMs)}`))
+}
+
+function hasIdleTimeoutOfCookie(session: Session, { maxAge }: IdleDefaults['options']): boolean {
+  const own = session.reserved(IS_LASTING)
+  const seconds = uncappedIdleOf(session)
+  if (own === undefined) return maxAge !== undefined && lifetimeSeconds(maxAge) === seconds
+  return own[0] === YES[0] && (readNumber(own.subarray(1)) ?? seconds) === seconds
 }

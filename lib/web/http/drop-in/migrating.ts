@@ -2,12 +2,12 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { SendReceipt } from '../../../channel/topic.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
-import type { LoginOptions } from '../../../sessions/users/users.js'
 import type { Admission, GateRequest } from '../requests/admit/admission.js'
 import { callAfter } from '../requests/after-wait.js'
 import { hasChanges } from '../requests/commit/request-writes.js'
 import { fixedBody } from '../requests/respond/held-response.js'
 import { refusalOf } from '../requests/respond/refusal.js'
+import type { RequestLoginOptions } from '../requests/use/request-session.js'
 import type { Migration } from '../stores/migrate/migration.js'
 import { ExpressExchange } from './exchange.js'
 import { ExpressGate } from './gate.js'
@@ -127,7 +127,7 @@ export class MigratingExchange extends ExpressExchange {
     return this.#hasFailed ? undefined : this.#withFollowUps(super.commit(occasion))
   }
 
-  override login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined> {
+  override login(session: Session, principal: string, options: RequestLoginOptions): Promise<SendReceipt | undefined> {
     return this.#withFollowUps(super.login(session, principal, options))
   }
 

@@ -106,6 +106,11 @@ export class HttpSessions {
     return !view.isValid && !this.isUnknown(view.id)
   }
 
+  /** The idle timeout of the cluster, in seconds. A manager shows it only in a new session. */
+  get defaultIdleSeconds(): number {
+    return this.create({ deferred: true, maxLifetime: 0 }).maxInactiveInterval
+  }
+
   isFormerId(id: string): boolean {
     return this.manager.isFormerId?.(id) === true
   }

@@ -589,8 +589,8 @@ export class StoredSessions<R = never> {
     const apart = Math.abs(expiryOf(cookie.data) - expiryOf(stored?.data))
     const near = apart <= this.#slackMs(ageOf(cookie))
     if (!always && stored !== undefined && near && sameButExpiry(stored.data, cookie.data)) return false
+    setIdleTimeout(view, cookie.lifetimeMs, this.#timeouts, this.sessions)
     view.setReserved(COOKIE, encodeValue(onSharedClock(cookie, this.#aheadMs())))
-    setIdleTimeout(view, cookie.lifetimeMs, this.#timeouts)
     return true
   }
 

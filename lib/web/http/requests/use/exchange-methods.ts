@@ -1,15 +1,19 @@
 import { InvalidStateError, SessionInvalidError } from '../../../../base/errors.js'
+import { warn } from '../../../../base/warnings.js'
 import { NOTHING_WANTED } from '../../../../channel/receipt-rules.js'
 import { SendError } from '../../../../channel/send-error.js'
 import type { SendReceipt } from '../../../../channel/topic.js'
 import { encodeText } from '../../../../channel/wire/text.js'
 import { endKindOf, markEnd } from '../../../../sessions/session/end-kind.js'
 import { LINEAGE } from '../../../../sessions/session/ids/id-history.js'
-import type { Session } from '../../../../sessions/session/session.js'
+import { ENDS_AT, type Session } from '../../../../sessions/session/session.js'
+import { lifetimeOf, startLifetime } from '../../../../sessions/session/session-lifetime.js'
 import { markSuccessor } from '../../../../sessions/session/session-room.js'
 import { ignorable } from '../../../../sessions/session/temporary.js'
-import type { LoginOptions } from '../../../../sessions/users/users.js'
+import { type LoginTerms, signOnOf } from '../../../../sessions/users/login-writer.js'
+import { SIGN_ON } from '../../../../sessions/users/user-records.js'
 import { pausedTooOften, untilFresh } from '../after-wait.js'
+import { principalIn } from '../commit/derived-logins.js'
 import { SessionExchange, tooLate } from '../session-exchange.js'
 import type { HostUsers } from '../session-host.js'
 import { type OwnCookie, ownCookie } from './own-cookie.js'
@@ -18,8 +22,13 @@ import {
   facadeOf,
   forwardFrom,
   type RegenerateOptions,
+  type RequestLoginOptions,
   type RequestSession,
 } from './request-session.js'
+
+const INHERITED =
+  "login has given the attributes of one user to another one. Pass the option keep: a list of the attributes that stay, such as ['cart'], " +
+  'or true if that is intended'
 
 /** Adds `req.session` to an exchange, and carries out those of its methods that need the request. */
 export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implements FacadeOwner {
@@ -50,19 +59,33 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const names = typeof options.keep === 'object' ? options.keep : undefined
     markEnd(old, 'replaced')
     const lineage = names && history.handOn(old)
-    const isOpen = old.isValid || (!old.isInvalidated && gate.sessions.isUnknown(old.id))
-    const isThere = isOpen && names !== undefined && !history.isOver(old) && !gate.users?.isRevoked?.(old)
-    const kept = isThere ? names.filter(name => old.has(name)).map(name => [name, old.get(name)] as const) : []
+    const isThere = names !== undefined && this.#isThere(old)
+    const kept = isThere ? attributesOf(old, names) : []
     const ended = this.#isLoggedInMeanwhile(old) ? undefined : this.endIfOpen(old)
     this.cookies.renew(old)
     this.cookies.hasKeptNothing = names !== undefined && !(isThere && (lineage ?? old.key) !== undefined)
-    const session = gate.create(this.view, this.request, kept, this.cookies.sent.id)
-    if (old.key !== undefined) markSuccessor(session)
+    const session = this.#successorOf(old, kept, names !== undefined)
     if (isThere && lineage !== undefined && !session.isReadOnly) session.setReserved(LINEAGE, lineage)
     if (isThere) gate.logins.kept(session, old.principal)
     if (kept.length > 0 && ended !== undefined && !old.isInvalidated)
       void this.writes.holdFor(dropIfGone(ended, session, kept))
     return this.#replace(old, session)
+  }
+
+  /** Whether a new session may take attributes from this one. */
+  #isThere(old: Session): boolean {
+    const { sessions, users } = this.gate
+    const isOpen = old.isValid || (!old.isInvalidated && sessions.isUnknown(old.id))
+    return isOpen && !sessions.history.isOver(old) && !users?.isRevoked?.(old)
+  }
+
+  /** A new session in place of another one. `keepsDuration`: whether its `maxLifetime` is as long. */
+  #successorOf(old: Session, attributes: Iterable<readonly [string, unknown]>, keepsDuration: boolean): Session {
+    const { gate } = this
+    const session = gate.create(this.view, this.request, attributes, this.cookies.sent.id)
+    if (old.key !== undefined) markSuccessor(session)
+    if (keepsDuration && !session.isReadOnly) startLifetime(session, lifetimeOf(old), gate.sessions.clusterMs())
+    return session
   }
 
   /** Whether another request has logged a new user into the session that this one has loaded. */
@@ -105,7 +128,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   cookieOf(session: Session): OwnCookie {
     const { cookie, sessions } = this.gate
-    return ownCookie({ session, options: cookie.options, client: this, now: () => sessions.wallMs() })
+    return ownCookie({ session, options: cookie.options, client: this, sessions, now: () => sessions.wallMs() })
   }
 
   #replace(old: Session, session: Session): RequestSession {
@@ -133,19 +156,34 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     return saved
   }
 
-  login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined> {
-    if (this.areHeadersSent && (options.keepId !== true || session.key === undefined)) return this.#refuseNewId()
+  login(
+    session: Session,
+    principal: string,
+    { keep, ...options }: RequestLoginOptions,
+  ): Promise<SendReceipt | undefined> {
+    const names = keep === undefined || keep === true ? undefined : typeof keep === 'object' ? (keep ?? []) : []
+    const keepsId = options.keepId === true && names === undefined
+    if (this.areHeadersSent && (!keepsId || session.key === undefined)) return this.#refuseNewId()
     this.#endAfterSentId(session)
-    const signOn = this.signOn !== undefined
+    const former = principalIn(session)
+    const inherits =
+      keep === undefined &&
+      !session.isNew &&
+      (former ?? principal) !== principal &&
+      session.pendingDelta.names().length > 0
     const succeeded = (): void => {
       this.signOn?.loggedIn(principal)
       this.cookies.isRenewed = true
+      if (inherits) warn('TRIBELINE_INHERITED_ATTRIBUTES', INHERITED)
     }
+    const keepsDeadline = names === undefined && former !== undefined
+    const terms: LoginTerms = { ...this.gate.send, signOn: this.signOn !== undefined, keepsDeadline, ...options }
     const login = this.writes.runWhenFresh(session, () => {
+      if (names !== undefined || (!keepsId && !this.canRename)) return this.#logInAnew(session, principal, names, terms)
       const own = this.gate.sessions.isOvertaken(session, principal) ? this.#branch(session) : session
       // A logout of the session before this one must not end a new login.
       if (own.isValid && !own.isReadOnly) own.setReserved(LINEAGE, undefined)
-      return this.#users().login(own, principal, { ...this.gate.send, signOn, ...options })
+      return this.#users().login(own, principal, terms)
     })
     const failed = (error: unknown): void => {
       // The login was written if only its acknowledgements are missing.
@@ -154,6 +192,54 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     login.then(succeeded, failed)
     return this.writes.holdFor(login)
   }
+
+  /**
+   * Logs a user into a new session with these attributes of the old one, or else with all of them and its cookie. The old session ends
+   * only when the login is admitted, so a refusal changes nothing.
+   */
+  #logInAnew(
+    old: Session,
+    principal: string,
+    names: readonly string[] | undefined,
+    terms: LoginTerms,
+  ): Promise<SendReceipt> | undefined {
+    const users = this.#users()
+    const isThere = this.#isThere(old)
+    const session = this.#successorOf(old, isThere ? attributesOf(old, names ?? old.names()) : [], true)
+    if (terms.keepsDeadline === true) session.endBy(old.reserved(ENDS_AT))
+    if (isThere && principalIn(old) === principal) session.setReserved(SIGN_ON, old.reserved(SIGN_ON))
+    this.beforeLogin(session, names === undefined)
+    let hasEnded = false
+    const end = (): void => {
+      if (hasEnded) return
+      hasEnded = true
+      markEnd(old, 'replaced')
+      const keepsSignOn = signOnOf(old) !== undefined && signOnOf(old) === signOnOf(session)
+      // Without a principal, the end is no logout, which would end the sign-on.
+      if (keepsSignOn && !old.isInvalidated) old.principal = undefined
+      if (!this.#isLoggedInMeanwhile(old)) this.endIfOpen(old)
+      this.cookies.renew(old)
+      forwardFrom(old)
+      this.#replace(old, session)
+    }
+    const replacing: LoginTerms = { ...terms, keepId: true, replaces: { key: old.key, end } }
+    const receipt = users.login(session, principal, replacing)
+    receipt
+      ?.then(end, error => {
+        if (error instanceof SendError) end()
+        else if (!hasEnded && session.isValid) this.writes.run(() => session.invalidate())
+      })
+      .catch(error => this.refuse(error))
+    return receipt
+  }
+
+  /** Whether a stored session can get a new id from the cluster. */
+  protected get canRename(): boolean {
+    return true
+  }
+
+  /** Called with a new session before its login is written. `keepsCookie`: whether it takes over the lifetime of the present one. */
+  protected beforeLogin(_session: Session, _keepsCookie: boolean): void {}
 
   logout(session: Session): Promise<SendReceipt | undefined> {
     if (this.#isLoggedInMeanwhile(session)) return Promise.resolve(this.#leaveToNewUser(session))
@@ -222,8 +308,8 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
    */
   #branch(old: Session): Session {
     const { gate } = this
-    const session = gate.create(this.view, this.request, old.entries(), this.cookies.sent.id)
-    markSuccessor(session)
+    const session = this.#successorOf(old, old.entries(), true)
+    session.endBy(old.reserved(ENDS_AT))
     const lineage = gate.sessions.history.of(old)
     if (lineage !== undefined) session.setReserved(LINEAGE, encodeText(lineage))
     forwardFrom(old)
@@ -243,6 +329,10 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     if (users === undefined) throw new InvalidStateError('a cluster with users', 'one without')
     return users
   }
+}
+
+function attributesOf(session: Session, names: readonly string[]): (readonly [string, unknown])[] {
+  return names.filter(name => session.has(name)).map(name => [name, session.get(name)])
 }
 
 /** Takes the kept attributes from a new session, if the old one was evicted from the cache and turns out to have ended. */

@@ -1,5 +1,5 @@
 import type { Session } from '../../../../sessions/session/session.js'
-import { cookieMaxAge, setCookieMaxAge } from '../../cookies/cookie-lifetime.js'
+import { cookieMaxAge, type IdleDefaults, setCookieMaxAge } from '../../cookies/cookie-lifetime.js'
 import type { SessionCookieOptions } from '../../cookies/cookie-options.js'
 import type { ClientConnection } from '../../cookies/session-cookie.js'
 
@@ -10,7 +10,8 @@ import type { ClientConnection } from '../../cookies/session-cookie.js'
 export interface OwnCookie {
   /**
    * Milliseconds without access after which the session and its cookie end. Null: the cookie ends when the browser closes,
-   * and the session after its `maxInactiveInterval`. Stored with the next write of the session.
+   * and the session after the cluster's idle timeout, or its own `maxInactiveInterval` if you have set that.
+   * Stored with the next write of the session.
    */
   maxAge: number | null
   /** The moment at which `maxAge` runs out, as a date. */
@@ -26,7 +27,7 @@ export interface OwnCookie {
   readonly partitioned: boolean
 }
 
-interface OwnCookieDeps {
+interface OwnCookieDeps extends IdleDefaults {
   readonly session: Session
   readonly options: SessionCookieOptions
   readonly client: ClientConnection
@@ -35,7 +36,7 @@ interface OwnCookieDeps {
 }
 
 /** Makes the `cookie` property of one session. */
-export function ownCookie({ session, options, client, now }: OwnCookieDeps): OwnCookie {
+export function ownCookie({ session, options, client, sessions, now }: OwnCookieDeps): OwnCookie {
   const { path = '/', httpOnly = true, sameSite = 'lax', secure = 'auto', domain, partitioned = false } = options
   const lifetime = {
     get maxAge(): number | null {
@@ -43,7 +44,7 @@ export function ownCookie({ session, options, client, now }: OwnCookieDeps): Own
     },
     // Applications written for express-session also set `false`.
     set maxAge(maxAgeMs: number | null | undefined | false) {
-      setCookieMaxAge(session, maxAgeMs === undefined || maxAgeMs === false ? null : maxAgeMs)
+      setCookieMaxAge(session, maxAgeMs === undefined || maxAgeMs === false ? null : maxAgeMs, { options, sessions })
     },
     get expires(): Date | null {
       return lifetime.maxAge === null ? null : new Date(now() + lifetime.maxAge)

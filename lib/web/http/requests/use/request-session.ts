@@ -15,6 +15,15 @@ export interface RegenerateOptions {
   readonly keep?: boolean | readonly string[]
 }
 
+/** Options of {@link RequestSessionMethods.login}. */
+export interface RequestLoginOptions extends LoginOptions {
+  /**
+   * A list: the user gets a new session with only these attributes, and the default lifetime. `false` is an empty list. `true`: the
+   * session stays. Default: it stays, with a warning if its attributes belonged to another user.
+   */
+  readonly keep?: RegenerateOptions['keep']
+}
+
 /** Also accepts the options, because a session type that was written for the first release accepts only these. */
 type RegenerateCallback = SessionCallback & RegenerateOptions
 
@@ -48,7 +57,7 @@ export interface RequestSessionMethods {
    * before the headers go out. Rejects with a {@link LoginRefusedError} if the principal already has as many sessions
    * as allowed and the cluster refuses more, and with the other errors of `Users.login`.
    */
-  login(principal: string, options?: LoginOptions): Promise<SendReceipt | undefined>
+  login(principal: string, options?: RequestLoginOptions): Promise<SendReceipt | undefined>
   /**
    * Logs the user out: ends the session on every member, and with a sign-on also those of the other applications.
    * The rest of the request sees an empty session, and a change begins a new one.
@@ -126,7 +135,7 @@ export interface FacadeOwner {
   destroy(session: Session): Promise<unknown> | undefined
   reload(session: Session): Promise<void>
   cookieOf(session: Session): OwnCookie
-  login(session: Session, principal: string, options: LoginOptions): Promise<SendReceipt | undefined>
+  login(session: Session, principal: string, options: RequestLoginOptions): Promise<SendReceipt | undefined>
   logout(session: Session): Promise<SendReceipt | undefined>
   /** As {@link Session.invalidate}. If the session belongs to a principal, it is a logout. */
   endSession(session: Session): Promise<SendReceipt> | undefined
@@ -180,7 +189,7 @@ const METHODS: Readonly<Record<string, Method>> = Object.assign(Object.create(nu
   stale: owner => owner.stale,
   login:
     (owner, session) =>
-    (principal: string, options: LoginOptions = {}) =>
+    (principal: string, options: RequestLoginOptions = {}) =>
       owner.login(session, principal, options),
   logout: (owner, session) => () => owner.logout(session),
   invalidate: (owner, session) => () => owner.endSession(session),

@@ -3,6 +3,7 @@ import { cookieMaxAge, setCookieMaxAge } from '../../../../../lib/web/http/cooki
 import { oneManager } from '../../../../helpers/session-managers.js'
 
 const YEAR_MS = 365 * 24 * 3_600_000
+const DEFAULTS = { options: {}, sessions: { defaultIdleSeconds: 1_800 } }
 const HOUR_MS = 3_600_000
 
 test('a cookie ends with the browser, unless the application gives it a maxAge: then it lives as its session', t => {
@@ -16,21 +17,21 @@ test('a cookie ends with the browser, unless the application gives it a maxAge: 
 test('one session has a life of its own, which is stored with it', t => {
   const { sessions } = oneManager()
   const session = sessions.create()
-  setCookieMaxAge(session, 30 * 24 * HOUR_MS)
+  setCookieMaxAge(session, 30 * 24 * HOUR_MS, DEFAULTS)
   sessions.commit(session)
   const found = sessions.find(session.id)
   if (found === undefined) return t.fail()
   t.is(cookieMaxAge(found, {}), 30 * 24 * HOUR_MS)
   t.is(found.maxInactiveInterval, 30 * 24 * 3600)
   t.deepEqual(found.names(), [], 'the application sees no attribute of it')
-  setCookieMaxAge(found, null)
+  setCookieMaxAge(found, null, DEFAULTS)
   t.is(cookieMaxAge(found, { maxAge: HOUR_MS }), null, 'also where the application has a maxAge')
-  t.is(found.maxInactiveInterval, 30 * 24 * 3600)
+  t.is(found.maxInactiveInterval, 1_800)
 })
 
 test('no cookie outlives the absolute end of its session', t => {
   const session = oneManager().sessions.create({ maxLifetime: 60 })
-  setCookieMaxAge(session, HOUR_MS)
+  setCookieMaxAge(session, HOUR_MS, DEFAULTS)
   t.is(cookieMaxAge(session, {}), 60_000)
 })
 
@@ -44,11 +45,11 @@ test('any number of milliseconds is a life', t => {
     [-HOUR_MS, 1_000],
     [-Infinity, 1_000],
   ] as const) {
-    setCookieMaxAge(session, given)
+    setCookieMaxAge(session, given, DEFAULTS)
     t.is(cookieMaxAge(session, {}), expected, String(given))
   }
   for (const given of [Number.NaN, '1h', new Date(Number.NaN), undefined]) {
-    t.throws(() => setCookieMaxAge(session, given as number), {
+    t.throws(() => setCookieMaxAge(session, given as number, DEFAULTS), {
       code: 'INVALID_OPTION',
       message: /^Option cookie\.maxAge must be a number of milliseconds; got /,
     })
