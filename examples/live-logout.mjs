@@ -27,7 +27,7 @@ cluster.users.on('ended', ({ principal, why }) => console.log(`${name}: a sessio
 const app = express()
 app.use(clusterSession({ cluster }))
 app.get('/login/:user', async (req, res) => {
-  await req.session.login(req.params.user)
+  await req.session.login(req.params.user, { keep: [] })
   res.send(`${name}: hello ${req.params.user}\n`)
 })
 app.get('/end-all/:user', async (req, res) => {

@@ -29,7 +29,7 @@ app.use(express.static(`${import.meta.dirname}/public`), express.urlencoded(), c
 app.post('/login', async (req, res) => {
   if (!isText(req.body?.name, 24)) return res.status(400).send('A name has 1 to 24 characters.')
   // A real application checks a password first.
-  await req.session.login(req.body.name.trim())
+  await req.session.login(req.body.name.trim(), { keep: [] })
   res.redirect(303, '/')
 })
 app.post('/logout', async (req, res) => {

@@ -30,7 +30,7 @@ const cluster = await createCluster({
 const actions = new Map([
   ['count', ({ session }) => session.set('visits', (session.get('visits') ?? 0) + 1)],
   ['set', ({ session, query }) => session.set(query.name, query.value)],
-  ['login', ({ session }) => session.login('ann', { roles: ['buyer'] })],
+  ['login', ({ session }) => session.login('ann', { keep: true, roles: ['buyer'] })],
 ])
 
 const app = express()

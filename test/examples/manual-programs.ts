@@ -51,13 +51,14 @@ const EXPRESS = `${codeOf('discovery.md js 1') + APP}import session, { sessionOf
 const MOUNTED: Trial = { program: code => EXPRESS + code + COUNTER }
 const LOGINS = `${EXPRESS}app.use(session({ cluster }))\n${COUNTER}`
 const LOGIN = "app.get('/login', (req, res) => sessionOf(req).login('ann').then(() => res.end()))\n"
+const LOGOUT = "app.get('/logout', (req, res) => sessionOf(req).logout().then(() => res.end()))\n"
 /** Runs a block in a handler, whose user is logged in. */
 const IN_HANDLER: Trial = {
   program: code =>
     `${LOGINS}app.get('/try', async (req, res) => {\nawait sessionOf(req).login('ann')\n${code}res.send('done') })`,
   check: () => assert.equal(curl('localhost:8080/try'), 'done'),
 }
-const CHAT: Trial = { program: () => codeOf('socket-io.md js 1') + VISITS + LOGIN }
+const CHAT: Trial = { program: () => codeOf('socket-io.md js 1') + VISITS + LOGIN + LOGOUT }
 const answers = (path: string, pattern: RegExp) => (): void => assert.match(curl(`localhost:8080${path}`), pattern)
 
 const TRIALS: Readonly<Record<string, Trial>> = {
@@ -131,7 +132,9 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     check: () => {
       shell('curl -s -c other localhost:8081/login')
       curl('localhost:8080/login')
+      shell('cp jar stolen')
       assert.equal(curl('-X POST localhost:8080/password'), 'changed')
+      assert.equal(shell('curl -s -b stolen -X POST localhost:8081/password'), 'Unauthorized')
       assert.equal(shell('curl -s -b other -X POST localhost:8081/password'), 'Unauthorized')
       assert.equal(curl('-X POST localhost:8081/password'), 'changed')
     },
@@ -162,6 +165,8 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       const connection = connectSocket()
       curl('localhost:8080/notify')
       assert.equal(curl(connection), '42["news","hello"]')
+      curl('localhost:8081/logout')
+      assert.match(curl(connection), /^41/, 'a logout disconnects the socket')
     },
   },
   'socket-io.md js 2': {

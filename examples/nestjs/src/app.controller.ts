@@ -11,7 +11,7 @@ export class AppController {
   @Post('login/:name')
   async login(@Session() session: RequestSession, @Param('name') name: string) {
     // A real application checks a password first.
-    await session.login(name)
+    await session.login(name, { keep: [] })
   }
 
   @Post('logout')

@@ -3,7 +3,7 @@ import { readSession, withSession } from '../session'
 async function login(form: FormData) {
   'use server'
   // A real application checks a password first.
-  await withSession(session => session.login(String(form.get('name'))))
+  await withSession(session => session.login(String(form.get('name')), { keep: [] }))
 }
 
 async function logout() {

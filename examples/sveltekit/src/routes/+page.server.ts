@@ -6,7 +6,7 @@ export const load: PageServerLoad = ({ locals }) => ({ user: locals.session.prin
 export const actions: Actions = {
   async login({ locals, request }) {
     // A real application checks a password first.
-    await locals.session.login(String((await request.formData()).get('name')))
+    await locals.session.login(String((await request.formData()).get('name')), { keep: [] })
     redirect(303, '/')
   },
   async logout({ locals }) {
