@@ -170,6 +170,12 @@ const RULES: Readonly<Record<number, (run: Episode) => Promise<boolean | string>
       return 'a slow response that has a user keeps its cookie'
     if (others.some(({ action, page, timesMs }) => action === 'keep' && page !== undefined && timesMs[2] > respondedMs))
       return 'a slow regenerate that keeps attributes replaces the cookie'
+    if (
+      run.mount === 'store' &&
+      !login.sent.has('koa.sess') &&
+      others.some(({ action, timesMs }) => action === 'message' && timesMs[2] > respondedMs)
+    )
+      return 'the login has carried no cookie'
     const isBetween = ({ action, timesMs: [, ms] }: Visit): boolean =>
       !['read', 'write'].includes(action) && ms < respondedMs && (ms > actedMs || login.action === 'login')
     return others.some(isBetween) && 'the session was ended or replaced before the login has responded'

@@ -119,6 +119,7 @@ export class Lineages {
     } else if (fact[0] === 'copied' || fact[0] === 'renamed') {
       const [how, , newId, principal, ...formerIds] = fact
       this.extend(name, { formerIds, principal, newIds: [newId], isRenamed: how === 'renamed' })
+      if (how === 'renamed') table.edit(digestOf(newId)).renamedFrom = name
       if (this.hasEnded(name)) this.endHere(name)
     }
   }
@@ -159,9 +160,13 @@ export class Lineages {
 
   /** The work waits for the end of the turn, because a listener of the store must not write. */
   endHere(lineage: string): void {
-    this.table.edit(lineage).hasEnded = true
     if (this.#toEnd.size === 0) this.#deps.clock.soon(() => this.#endCopies())
-    this.#toEnd.add(lineage)
+    // In a database, each new id begins a lineage that is named after it. A slow request can still hold the session under an earlier id.
+    for (let name: string | undefined = lineage; name !== undefined && !this.#toEnd.has(name); ) {
+      this.table.edit(name).hasEnded = true
+      this.#toEnd.add(name)
+      name = this.table.get(name.slice(name.indexOf('.') + 1))?.renamedFrom
+    }
   }
 
   #endCopies(): void {
