@@ -25,6 +25,7 @@ const passwords = await openPasswords(cluster)
 const sessions = session({
   cluster,
   saveUninitialized: false,
+  // Leave this out unless other applications share the login. The sign-on's cookie is one more that can be stolen.
   signOn: true,
   ttl: 20 * 60,
   maxLifetime: 30 * DAY_SECONDS,

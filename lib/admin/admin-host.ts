@@ -3,11 +3,12 @@ import type { Channel } from '../channel/channel.js'
 import type { Member } from '../channel/membership/member.js'
 import type { DisappearedReason } from '../channel/membership/member-table-types.js'
 import type { BasicRpc, RpcHandler } from '../channel/rpc/rpc-types.js'
+import type { SendReceipt } from '../channel/topic.js'
 import type { ReplicaStats } from '../replication/model/stats.js'
 import type { SessionIndex } from '../sessions/contract/session-index.js'
 import type { DatabaseStatus, ExternalStatus, ForeignStatus } from '../sessions/contract/topology.js'
 import type { SessionManager } from '../sessions/session/session-manager.js'
-import type { Users } from '../sessions/users/users.js'
+import type { EndAllOptions, Users } from '../sessions/users/users.js'
 import type { LimitStatus, SharedStatus } from '../state/shared-status.js'
 import type { Rebalancer } from '../web/balance/rebalancer.js'
 import type { ClusterState, StartupProblem } from '../web/http/service/readiness.js'
@@ -34,7 +35,9 @@ export interface AdminCluster {
     /** Brings a session here that other members own. Unset: every member owns every session. */
     load?: ((id: string) => Promise<unknown> | undefined) | undefined
   }
-  readonly users: Pick<Users, 'end' | 'endAll' | 'sessions'> & Partial<Pick<Users, 'listPrincipals'>>
+  readonly users: Pick<Users, 'end' | 'sessions'> & {
+    endAll(principal: string, options?: EndAllOptions): Promise<SendReceipt>
+  } & Partial<Pick<Users, 'listPrincipals'>>
   /** The fully replicated records. */
   readonly replication: {
     readonly replica: AdminStore & {

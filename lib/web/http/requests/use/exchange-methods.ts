@@ -27,8 +27,8 @@ import {
 } from './request-session.js'
 
 const INHERITED =
-  "login has given the attributes of one user to another one. Pass the option keep: a list of the attributes that stay, such as ['cart'], " +
-  'or true if that is intended'
+  'login has given the attributes of one user to another one. Pass the option keep: a list of the attributes that stay, ' +
+  "such as ['cart'], or true if that is intended"
 
 /** Adds `req.session` to an exchange, and carries out those of its methods that need the request. */
 export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implements FacadeOwner {
