@@ -69,6 +69,8 @@ const SUITES = {
       'large-groups': [1, 'long/channel/large-groups'],
       // A logger takes the warnings of its process, so these have their own.
       deployments: [1, 'long/deployments/'],
+      // It counts warnings that come once in a process.
+      'login-rules': [1, 'long/logins/login-rules'],
       package: [1, 'long/package/'],
       'large-values': [1, 'long/sessions/large-values'],
     },

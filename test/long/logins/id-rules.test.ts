@@ -50,7 +50,7 @@ for (const [rule, guard, remove] of sampleOf(WITHOUT, 4)) {
   test.serial(`session ids: the checker finds that rule ${rule} breaks without ${guard}`, async t => {
     const stub = remove()
     t.teardown(() => stub.restore())
-    const { violations } = await checkRule(await SET_UPS[1]!.start(t), 'middleware', rule, [...Array(100).keys()])
+    const { violations } = await checkRule(await SET_UPS[1]!.start(t), 'middleware', rule, [...Array(300).keys()])
     t.not(violations.length, 0)
   })
 }
