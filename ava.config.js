@@ -66,6 +66,7 @@ const SUITES = {
         'long/requests/http-simulation',
         'long/requests/drop-in',
       ],
+      'session-ids': [1, 'long/logins/id-rules', 'long/logins/combinations'],
       'large-groups': [1, 'long/channel/large-groups'],
       // A logger takes the warnings of its process, so these have their own.
       deployments: [1, 'long/deployments/'],
