@@ -2,7 +2,9 @@ import { type Scenario, titleOf } from './scenarios.js'
 
 const FAILURES = ['failed', 'failedReads', 'stale', 'logouts', 'warnings'] as const
 /** A cost up to its floor is never worse. */
-const FLOORS = { bytes: 50_000, agreeMs: 1_000, cpuMs: 500 } as const
+const FLOORS = { bytes: 50_000, agreeMs: 1_000, longestMs: 1_000, drainMs: 1_000, cpuMs: 500 } as const
+/** A mean difference over several seeds counts from so many standard errors on. */
+const ERRORS_MIN = 3
 
 /** The name of one result. */
 export type Result = (typeof FAILURES)[number] | keyof typeof FLOORS
@@ -13,11 +15,11 @@ export interface Outcome extends Readonly<Record<Result, number>> {
   readonly errorCodes: readonly string[]
 }
 
-/** A scenario on this build, and on the releases by version. */
+/** A scenario on this build, and on the releases by version. Each has one outcome for each seed. */
 export interface Comparison {
   readonly scenario: Scenario
-  readonly current: Outcome
-  readonly releases: ReadonlyMap<string, Outcome>
+  readonly current: readonly Outcome[]
+  readonly releases: ReadonlyMap<string, readonly Outcome[]>
 }
 
 /** A result that may be worse than in a release, up to a limit. */
@@ -29,14 +31,35 @@ export interface Accepted {
   readonly reason: string
 }
 
-/** The results that are worse than those of the better release: any more failures, or at least twice the cost. */
+/** The mean of a result over all seeds. */
+export function meanOf(outcomes: readonly Outcome[], result: Result): number {
+  return mean(outcomes.map(outcome => outcome[result]))
+}
+
+/** The results that are worse than those of a release: any more failures, or more than twice the cost. */
 export function worseResults({ current, releases }: Comparison): Result[] {
-  const best = (result: Result): number => Math.min(...[...releases.values()].map(outcome => outcome[result]))
+  const exceeds = (result: Result, factor: number, floor: number): boolean =>
+    [...releases.values()].some(earlier => {
+      const excess = current.map((outcome, at) => outcome[result] - Math.max(floor, factor * earlier[at]![result]))
+      // Some warnings come once per process, so only the first seed shows them.
+      return isAboveZero(result === 'warnings' ? excess.slice(0, 1) : excess)
+    })
   const costs = Object.keys(FLOORS) as (keyof typeof FLOORS)[]
   return [
-    ...FAILURES.filter(result => current[result] > best(result)),
-    ...costs.filter(result => current[result] > FLOORS[result] && current[result] >= 2 * best(result)),
+    ...FAILURES.filter(result => exceeds(result, 1, 0)),
+    ...costs.filter(result => exceeds(result, 2, FLOORS[result])),
   ]
+}
+
+/** Whether chance does not explain that the mean is positive (a one-sample t-test). */
+function isAboveZero(values: readonly number[]): boolean {
+  const average = mean(values)
+  const standardError = Math.sqrt(mean(values.map(value => (value - average) ** 2)) / Math.max(1, values.length - 1))
+  return average > ERRORS_MIN * standardError
+}
+
+function mean(values: readonly number[]): number {
+  return values.reduce((sum, value) => sum + value, 0) / values.length
 }
 
 /** Why this result is accepted, or undefined. */
@@ -46,15 +69,18 @@ export function reasonFor(
   accepted: readonly Accepted[],
 ): string | undefined {
   return accepted.find(
-    one => one.scenario === titleOf(scenario) && one.result === result && current[result] <= one.atMost,
+    one => one.scenario === titleOf(scenario) && one.result === result && meanOf(current, result) <= one.atMost,
   )?.reason
 }
 
 /** One result of all builds, as a line of text. */
 export function describeResult({ scenario, current, releases }: Comparison, result: Result): string {
-  const codes = result === 'warnings' ? current.warningCodes : result.startsWith('failed') ? current.errorCodes : []
-  const earlier = [...releases].map(([version, outcome]) => `${version}: ${outcome[result]}`)
-  return [`${titleOf(scenario)}: ${result}`, current[result], `(${earlier.join(', ')})`, ...codes].join(' ')
+  const codes = current.flatMap(({ warningCodes, errorCodes }) =>
+    result === 'warnings' ? warningCodes : result.startsWith('failed') ? errorCodes : [],
+  )
+  const shown = (outcomes: readonly Outcome[]): number => Number(meanOf(outcomes, result).toFixed(1))
+  const earlier = [...releases].map(([version, outcomes]) => `${version}: ${shown(outcomes)}`)
+  return [`${titleOf(scenario)}: ${result}`, shown(current), `(${earlier.join(', ')})`, ...new Set(codes)].join(' ')
 }
 
 /** What fails the check: worse results other than CPU that are not accepted, and any warning without an incident. */
@@ -62,6 +88,6 @@ export function faultsOf(comparison: Comparison, accepted: readonly Accepted[]):
   const faults = new Set<Result>(
     worseResults(comparison).filter(result => result !== 'cpuMs' && !reasonFor(comparison, result, accepted)),
   )
-  if (comparison.scenario.incident === 'none' && comparison.current.warnings > 0) faults.add('warnings')
+  if (comparison.scenario.incident === 'none' && meanOf(comparison.current, 'warnings') > 0) faults.add('warnings')
   return [...faults]
 }

@@ -17,6 +17,9 @@ export class Ledger {
   /** Counted apart, so that fewer failed writes do not hide them. */
   failedReads = 0
   stale = 0
+  /** The longest call on any other member, once `sick` is set. */
+  longestMs = 0
+  sick: Application | undefined
   /** The codes of the errors. */
   readonly errors: Set<string> = new Set()
   readonly #entries = new Map<string, Entry>()
@@ -40,9 +43,8 @@ export class Ledger {
     const entry = this.#entries.get(key) ?? { value: 0, changedMs: 0, running: 0, isCertain: true }
     this.#entries.set(key, entry)
     if (entry.running++ > 0) entry.isCertain = false
-    const value = await this.attempt(
-      removes ? application.remove(key).then(() => 0) : application.write(key, ++this.#version, entry.value),
-    )
+    const call = removes ? application.remove(key).then(() => 0) : application.write(key, ++this.#version, entry.value)
+    const value = await this.attempt(this.#timed(application, call))
     if (value === undefined) entry.isCertain = false
     else entry.value = value
     entry.running--
@@ -56,9 +58,15 @@ export class Ledger {
 
   async read(application: Application, key: string): Promise<void> {
     const startMs = this.#time.now
-    const found = await this.attempt(application.read(key), 'failedReads')
+    const found = await this.attempt(this.#timed(application, application.read(key)), 'failedReads')
     if (found === undefined || (found === 0 && application.mayMiss)) return
     const { value, changedMs, running, isCertain } = this.#entries.get(key)!
     if (isCertain && running === 0 && startMs - changedMs >= GRACE_MS && found !== value) this.stale++
+  }
+
+  #timed<T>(application: Application, call: Promise<T>): Promise<T> {
+    if (this.sick === undefined || this.sick === application) return call
+    const startMs = this.#time.now
+    return call.finally(() => (this.longestMs = Math.max(this.longestMs, this.#time.now - startMs)))
   }
 }

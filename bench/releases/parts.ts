@@ -14,6 +14,8 @@ export interface Host {
   readonly cluster: Cluster
   /** Gives values their size. Limiters have no values. */
   readonly padding: string
+  /** Whether each call makes a new store, with its key as the prefix. */
+  readonly hasPrefixes: boolean
   /** The session id of each key, shared by all members. */
   readonly cookies: Map<string, string>
   sleep(ms: number): Promise<void>
@@ -60,13 +62,23 @@ function sessions({ cluster: { sessions }, cookies, padding }: Host): Applicatio
   }
 }
 
-function keyv({ library, cluster, padding }: Host): Application {
-  const store = new library.KeyvTribeline({ cluster })
+/** The store for a key. The first one is made at once, as applications do at their start. */
+function storesOf<Store>({ hasPrefixes }: Host, make: (prefix?: string) => Store): (key: string) => Store {
+  const first = make()
+  return key => (hasPrefixes ? make(key) : first)
+}
+
+function keyv(host: Host): Application {
+  const { library, cluster, padding } = host
+  const store = storesOf(host, namespace => Object.assign(new library.KeyvTribeline({ cluster }), { namespace }))
   return {
     mayMiss: true,
-    write: (key, version) => store.set(key, `${version} ${padding}`, HOUR_MS).then(() => version),
-    remove: key => store.delete(key),
-    read: async key => Number.parseInt((await store.get<string>(key)) ?? '0', 10),
+    write: (key, version) =>
+      store(key)
+        .set(key, `${version} ${padding}`, HOUR_MS)
+        .then(() => version),
+    remove: key => store(key).delete(key),
+    read: async key => Number.parseInt((await store(key).get<string>(key)) ?? '0', 10),
   }
 }
 
@@ -81,17 +93,21 @@ function rateLimit({ library, cluster }: Host): Application {
 }
 
 /** A client is blocked at its second request, and again at each further one. */
-function flexible({ library, cluster }: Host): Application {
-  const limiter = new library.RateLimiterTribeline({ cluster, points: POINTS, duration: 3_600 })
+function flexible(host: Host): Application {
+  const options = { cluster: host.cluster, points: POINTS, duration: 3_600 }
+  const limiter = storesOf(
+    host,
+    (keyPrefix = 'rlflx') => new host.library.RateLimiterTribeline({ ...options, keyPrefix }),
+  )
   return {
     async write(key, _version, previous) {
-      await limiter.penalty(key)
+      await limiter(key).penalty(key)
       if (previous === 0) return 1
-      await limiter.block(key, 3_600)
+      await limiter(key).block(key, 3_600)
       return POINTS + 1
     },
-    remove: key => limiter.delete(key),
-    read: async key => (await limiter.get(key))?.consumedPoints ?? 0,
+    remove: key => limiter(key).delete(key),
+    read: async key => (await limiter(key).get(key))?.consumedPoints ?? 0,
   }
 }
 

@@ -2,7 +2,7 @@ import { NoHistoryError } from '../../test/rolling/old-build.js'
 import type { Bench, BenchOptions, Row, Target } from '../harness/bench.js'
 import { ACCEPTED } from './accepted.js'
 import { compare } from './compare.js'
-import { type Comparison, describeResult, reasonFor, worseResults } from './judge.js'
+import { type Comparison, describeResult, meanOf, reasonFor, worseResults } from './judge.js'
 import { INCIDENTS, PARTS, SCENARIOS, type Scenario, SHAPES, SIZES, titleOf } from './scenarios.js'
 
 /** This build beside earlier releases, in the simulator. */
@@ -11,7 +11,7 @@ export const releases: Bench = {
   title: 'This build beside earlier releases',
   describe:
     'Simulated scenarios cover each pair of part, group size, shape of load and incident. The last table lists each result that ' +
-    'is worse than in the better release: any more failures, or twice the cost. Only CPU differs between runs.',
+    'is worse than in the better release: any more failures, or twice the cost. TEST_SEED chooses the seed.',
   measures: [
     { key: 'failed', title: 'failed writes', unit: '', better: 'less' },
     { key: 'failedReads', title: 'failed reads', unit: '', better: 'less' },
@@ -20,6 +20,8 @@ export const releases: Bench = {
     { key: 'warnings', title: 'warnings', unit: '', better: 'less' },
     { key: 'bytes', title: 'sent', unit: 'B', better: 'less' },
     { key: 'agreeMs', title: 'until all agree', unit: 'ms', better: 'less' },
+    { key: 'longestMs', title: 'longest call on a healthy member', unit: 'ms', better: 'less' },
+    { key: 'drainMs', title: 'duration of the drain', unit: 'ms', better: 'less' },
     { key: 'cpuMs', title: 'CPU', unit: 'ms', better: 'less' },
   ],
   async run(options) {
@@ -52,8 +54,10 @@ function chosen(options: BenchOptions): Scenario[] {
   return options.quick ? scenarios.slice(0, 1) : scenarios
 }
 
+/** The results with the first seed. */
 function rowsOf({ scenario, current, releases }: Comparison): Row[] {
-  return [['this', current] as const, ...releases].map(([build, { warningCodes, errorCodes, ...values }]) => {
+  return [['this', current] as const, ...releases].map(([build, [first]]) => {
+    const { warningCodes, errorCodes, ...values } = first!
     const note = [...errorCodes, ...warningCodes].join(' ')
     return { labels: { scenario: titleOf(scenario), build }, values, ...(note !== '' && { note }) }
   })
@@ -64,9 +68,9 @@ function targetsOf(comparison: Comparison): Target[] {
     const reason = reasonFor(comparison, result, ACCEPTED)
     return {
       what: describeResult(comparison, result),
-      wanted: { atMost: Math.min(...[...comparison.releases.values()].map(outcome => outcome[result])) },
+      wanted: { atMost: Math.min(...[...comparison.releases.values()].map(outcomes => meanOf(outcomes, result))) },
       unit: '',
-      measured: comparison.current[result],
+      measured: meanOf(comparison.current, result),
       ...(reason !== undefined && { note: `Accepted: ${reason}` }),
     }
   })

@@ -3,9 +3,28 @@ export const PARTS = ['sessions', 'keyv', 'rate-limit', 'flexible', 'presence', 
 /** The numbers of members. */
 export const SIZES = [3, 8] as const
 /** One hot key, values of 100 KB, all keys at once, ten times the keys, and 10 ms between hosts. */
-export const SHAPES = ['hot', 'large', 'burst', 'many', 'far'] as const
-/** What happens to one member under traffic. */
-export const INCIDENTS = ['none', 'join', 'drain', 'leave', 'kill', 'short-pause', 'long-pause', 'broken-link'] as const
+export const COMMON_SHAPES = ['hot', 'large', 'burst', 'many', 'far'] as const
+/** At its memory limit, and a new prefix for each call. Each names the parts that it applies to. */
+export const STORE_SHAPES = { full: ['keyv', 'rate-limit', 'flexible'], prefixes: ['keyv', 'flexible'] } as const
+/** All shapes of load. */
+export const SHAPES: readonly ((typeof COMMON_SHAPES)[number] | keyof typeof STORE_SHAPES)[] = [
+  ...COMMON_SHAPES,
+  'full',
+  'prefixes',
+]
+/** What happens to one member under traffic. `busy`: it is blocked for 800 ms of each second. `slow-disk`: it drains with slow syncs. */
+export const INCIDENTS = [
+  'none',
+  'join',
+  'drain',
+  'leave',
+  'kill',
+  'short-pause',
+  'long-pause',
+  'broken-link',
+  'busy',
+  'slow-disk',
+] as const
 
 /** One row of the table. */
 export interface Scenario {
@@ -20,7 +39,15 @@ const PAIRS = INCIDENTS.flatMap((incident, row) =>
   PARTS.map((part, column): Scenario => {
     // Eight members take much longer to simulate, so each incident has them once.
     const size = column === (row + 5) % PARTS.length ? 8 : 3
-    return { part, size, shapes: [SHAPES[(row + column) % SHAPES.length]!], incident }
+    return { part, size, shapes: [COMMON_SHAPES[(row + column) % COMMON_SHAPES.length]!], incident }
+  }),
+)
+
+/** Each of these shapes meets each incident, and its parts take turns. */
+const STORE_PAIRS = INCIDENTS.flatMap((incident, row) =>
+  (['full', 'prefixes'] as const).map((shape): Scenario => {
+    const parts = STORE_SHAPES[shape]
+    return { part: parts[(row + 1) % parts.length]!, size: incident === 'leave' ? 8 : 3, shapes: [shape], incident }
   }),
 )
 
@@ -36,7 +63,7 @@ const COMBINATIONS: readonly Scenario[] = [
 
 /** Those without an incident come first. Some warnings come once per process, and an incident must not use them up. */
 export const SCENARIOS: readonly Scenario[] = INCIDENTS.flatMap(incident =>
-  [...PAIRS, ...COMBINATIONS].filter(scenario => scenario.incident === incident),
+  [...PAIRS, ...STORE_PAIRS, ...COMBINATIONS].filter(scenario => scenario.incident === incident),
 )
 
 /** For example `keyv 3 large+many join`. */

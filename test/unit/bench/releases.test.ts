@@ -2,12 +2,13 @@ import test from 'ava'
 import { ACCEPTED } from '../../../bench/releases/accepted.js'
 import { type Accepted, type Comparison, faultsOf, type Outcome, worseResults } from '../../../bench/releases/judge.js'
 import {
+  COMMON_SHAPES,
   INCIDENTS,
   PARTS,
   SCENARIOS,
   type Scenario,
-  SHAPES,
   SIZES,
+  STORE_SHAPES,
   titleOf,
 } from '../../../bench/releases/scenarios.js'
 
@@ -19,6 +20,8 @@ const USUAL: Outcome = {
   warnings: 1,
   bytes: 1e6,
   agreeMs: 0,
+  longestMs: 0,
+  drainMs: 5_000,
   cpuMs: 1_000,
   warningCodes: [],
   errorCodes: [],
@@ -27,17 +30,17 @@ const USUAL: Outcome = {
 function comparisonOf(current: Partial<Outcome>, incident: Scenario['incident'] = 'kill'): Comparison {
   return {
     scenario: { part: 'keyv', size: 3, shapes: ['hot'], incident },
-    current: { ...USUAL, ...current },
+    current: [{ ...USUAL, ...current }],
     releases: new Map([
-      ['older', { ...USUAL, failed: 9 }],
-      ['newer', { ...USUAL, bytes: 9e6 }],
+      ['older', [{ ...USUAL, failed: 9 }]],
+      ['newer', [{ ...USUAL, bytes: 9e6 }]],
     ]),
   }
 }
 
 test('the scenarios cover each pair of part, size, shape and incident', t => {
   const rows = SCENARIOS.map(({ part, size, shapes, incident }) => new Set([part, size, ...shapes, incident]))
-  const axes = [PARTS, SIZES, SHAPES, INCIDENTS]
+  const axes = [PARTS, SIZES, COMMON_SHAPES, INCIDENTS]
   for (const [at, axis] of axes.entries())
     for (const one of axis)
       for (const other of axes.slice(at + 1).flat())
@@ -45,6 +48,12 @@ test('the scenarios cover each pair of part, size, shape and incident', t => {
           rows.some(row => row.has(one) && row.has(other)),
           `${one} with ${other}`,
         )
+  for (const [shape, parts] of Object.entries(STORE_SHAPES))
+    for (const other of [...parts, ...SIZES, ...INCIDENTS])
+      t.true(
+        rows.some(row => row.has(shape as never) && row.has(other)),
+        `${shape} with ${other}`,
+      )
   t.is(new Set(SCENARIOS.map(titleOf)).size, SCENARIOS.length)
 })
 
@@ -53,14 +62,21 @@ test('scenarios without an incident come first, so that no warning is used up be
   t.deepEqual(SCENARIOS.slice(0, quiet.length), quiet)
 })
 
-test('worse is one more failure than the better release, or twice its cost above a floor', t => {
-  t.deepEqual(worseResults(comparisonOf({ bytes: 1_999_999, agreeMs: 1_000 })), [])
-  t.deepEqual(worseResults(comparisonOf({ failed: 2, bytes: 2e6, agreeMs: 1_001, cpuMs: 2_000 })), [
-    'failed',
-    'bytes',
-    'agreeMs',
-    'cpuMs',
-  ])
+test('worse is one more failure than the better release, or more than twice its cost above a floor', t => {
+  t.deepEqual(worseResults(comparisonOf({ bytes: 2e6, agreeMs: 1_000, longestMs: 1_000, drainMs: 10_000 })), [])
+  const worse = { failed: 2, bytes: 2_000_001, agreeMs: 1_001, longestMs: 1_001, drainMs: 10_001, cpuMs: 2_001 }
+  t.deepEqual(worseResults(comparisonOf(worse)), Object.keys(worse))
+})
+
+test('over several seeds, a difference counts unless chance explains it', t => {
+  const isWorse = (current: number[], earlier: number[]): boolean => {
+    const outcomes = (all: number[]): Outcome[] => all.map(failed => ({ ...USUAL, failed }))
+    const releases = new Map([['older', outcomes(earlier)]])
+    return worseResults({ ...comparisonOf({}), current: outcomes(current), releases }).length > 0
+  }
+  t.false(isWorse([12, 3, 9, 5, 8, 6], [4, 11, 6, 7, 9, 5]))
+  t.true(isWorse([12, 19, 9, 15, 18, 13], [4, 11, 6, 7, 9, 5]))
+  t.true(isWorse([1, 1, 1, 0, 1, 1], [0, 0, 0, 0, 0, 0]))
 })
 
 test('the check ignores CPU, and an accepted result of one scenario up to its limit', t => {
