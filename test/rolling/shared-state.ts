@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
 import * as today from '../../lib/index.js'
+import { KeyvTribeline } from '../../lib/state/keyv.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../lib/testing/sim-random.js'
 import { SEED } from '../helpers/seed.js'
@@ -46,6 +47,9 @@ class Rollout {
         }
         const mode = name === CLIENT ? 'client' : 'member'
         const node = await this.#libraries.get(name)!.createCluster({ name, runtime, mode })
+        // A map with a Keyv store numbers its deletes apart, which the earlier release must not notice.
+        if (this.#libraries.get(name) === today && this.#random.chance(0.7))
+          new KeyvTribeline({ cluster: node, name: 'm' })
         const presence = hasPresence ? node.presence('online') : undefined
         presence?.track('lobby', name)
         await Promise.all([node.map('m').ready, node.counters('hits').ready, presence?.ready])

@@ -296,7 +296,7 @@ export class Entries {
 
   /** Before the copy is ready, it is not known who needs its writes. */
   get #hasEarlyWrites(): boolean {
-    return !this.isReady && !this.isClosed && this.table.origins.seq > 0
+    return !this.isReady && !this.isClosed && this.table.origins.hasWritten
   }
 
   #judge(): void {

@@ -122,7 +122,7 @@ export class Mirror {
         else if (isLeader) this.#check(rows.find(blockOf(id), 0))
       } else if (this.#passAt !== undefined && this.#passAt < rows.top) {
         const row = this.#passAt++
-        if (isLeader || (!this.isFilled && rows.has(row) && rows.origin(row) === origins.own)) this.#check(row)
+        if (isLeader || (!this.isFilled && rows.has(row) && origins.isOwn(rows.origin(row)))) this.#check(row)
       } else return this.#finishPass()
     }
     if (this.#isResting) this.scope.after(REST_MS, () => this.work())
@@ -166,7 +166,7 @@ export class Mirror {
       return receipts && settled && { ...receipts.wanted, settled }
     }
     // An expiry is local on all members, and only the writer of the row mirrors it at once.
-    if (cause === 'remote' || rows.origin(row) !== origins.own) this.#checkLater(row)
+    if (cause === 'remote' || !origins.isOwn(rows.origin(row))) this.#checkLater(row)
     else if (rows.hasValue(row)) this.#export(row, send())
     else this.#exportRemoval(this.#idOf(row), rows.time(row), send)
   }

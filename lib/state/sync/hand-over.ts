@@ -74,10 +74,10 @@ export class HandOver {
     const { clock, table, peers, outbox, isClosed } = this.#deps
     await pollUntil(clock, () => isClosed() || !table.isClearing, CLEAR_MS)
     outbox.flush()
-    const { own, seq } = table.origins
+    const areWritesIn = table.origins.written()
     const isCleared = !table.isClearing
     const hasAll = (peer: Peer | undefined): boolean =>
-      isCleared && (seq === 0 || peer?.state.seen.has(own, 1, seq) === true)
+      isCleared && areWritesIn(peer?.state.seen ?? new VersionVector())
     const behind = (): Member[] =>
       [...peers.members.values()].filter(({ id }) => !peers.lacks(id) && !hasAll(peers.hosts.get(id)))
     const isDone = (): boolean => {
@@ -104,8 +104,7 @@ export class HandOver {
   }
 
   #hasOwnWrites(seen: VersionVector): boolean {
-    const { own, seq } = this.#deps.table.origins
-    return seq === 0 || seen.has(own, 1, seq)
+    return this.#deps.table.origins.written()(seen)
   }
 
   /** A tombstone counts only if a member stays that may have the value. */
@@ -118,7 +117,7 @@ export class HandOver {
     for (let row = 0; row < rows.top; row++) {
       if (!rows.has(row)) continue
       const [origin, seq] = [rows.origin(row), rows.seq(row)]
-      const isMissing = !held.has(origin, seq) && (origin === origins.own || target.has(origin, seq))
+      const isMissing = !held.has(origin, seq) && (origins.isOwn(origin) || target.has(origin, seq))
       if (isMissing || (rows.hasValue(row) && !shown.has(row))) count++
     }
     return count

@@ -46,6 +46,9 @@ interface Pull {
   readonly id: number
   readonly from: Peer
   readonly intake: Intake
+  /** Whether the copies differ although their vectors are equal. */
+  readonly isComparison: boolean
+  isFull: boolean
   /** Infinity once all chunks have come. */
   dueMs: number
 }
@@ -55,11 +58,11 @@ export class Repair {
   readonly counts: { pulls: number; divergences: number } = { pulls: 0, divergences: 0 }
   /** When the last chunk came. */
   progressAtMs = 0
-  /** Since when this copy knows that it has missed a removal. Undefined once that is repaired, or if no peer can repair it. */
-  missedRemovalAtMs: number | undefined
   readonly #deps: RepairDeps
   readonly #debts = new WeakMap<Peer, Debt>()
   readonly #donations = new WeakMap<Peer, ChunkWindow>()
+  /** The deletes that this copy must have seen before it is trusted again. Undefined `deletes`: they are not known. */
+  #missed: { readonly sinceMs: number; deletes: VersionVector | undefined } | undefined
   #pull: Pull | undefined
   #pullId = 0
   #isOwed = false
@@ -75,6 +78,13 @@ export class Repair {
   /** Whether a pull is running, or may soon be due. */
   get isBusy(): boolean {
     return this.isPulling || this.#isOwed
+  }
+
+  /** Since when this copy knows that it may have missed a delete. Undefined once that is repaired, or if no peer can repair it. */
+  get missedRemovalAtMs(): number | undefined {
+    const deletes = this.#missed?.deletes
+    if (deletes !== undefined && this.#deps.table.seen.covers(deletes)) this.#missed = undefined
+    return this.#missed?.sinceMs
   }
 
   /** Call it when a peer has told its state. `checksum` is this copy's own, as in a {@link CopyState}. */
@@ -99,7 +109,7 @@ export class Repair {
     if (this.#pull !== undefined && nowMs >= this.#pull.dueMs) this.#pull = undefined
     this.#isOwed = false
     const due = peers.all().filter(peer => this.#isDue(peer, isUrgent ? Infinity : nowMs - ON_THE_WAY_MS))
-    if (!this.isBusy) this.missedRemovalAtMs = undefined
+    if (!this.isBusy) this.#missed = undefined
     if (this.#pull !== undefined || due.length === 0) return
     // A ready peer has the most, so one pull is usually enough.
     const rank = (peer: Peer): number => this.#debtOf(peer).lastPull ?? (peer.state.isReady ? -1 : 0)
@@ -107,11 +117,13 @@ export class Repair {
     const debt = this.#debtOf(from)
     // A copy that is opened again must not take the chunks for its predecessor, which lack the values that it had.
     const id = (this.#pullId = Math.max(this.#pullId + 1, Math.floor(table.now())))
-    const wanted = debt.mustCompare === true ? { seen: undefined, known: table.seen } : { seen: table.seen }
+    const isComparison = debt.mustCompare === true
+    const wanted = isComparison ? { seen: undefined, known: table.seen } : { seen: table.seen }
     this.counts.pulls++
     debt.lastPull = id
     debt.mustCompare = false
-    this.#pull = { id, from, intake: new Intake(table), dueMs: nowMs + FIRST_CHUNK_MS * (link.topic.slowdown ?? 1) }
+    const dueMs = nowMs + FIRST_CHUNK_MS * (link.topic.slowdown ?? 1)
+    this.#pull = { id, from, intake: new Intake(table), isComparison, isFull: false, dueMs }
     link.tell(from.member.id, { kind: 'pull', id, ...wanted })
   }
 
@@ -127,7 +139,7 @@ export class Repair {
     if (pull?.id !== id || pull.from.member.id !== from || pull.dueMs === Infinity) return
     this.progressAtMs = runningMs()
     pull.dueMs = this.progressAtMs + NEXT_CHUNK_MS
-    if (chunk.isFull) this.missedRemovalAtMs ??= this.progressAtMs
+    if (chunk.isFull && !pull.isFull) this.#becomeFull(pull, chunk.deletes)
     if (!pull.intake.take(chunk)) this.#pull = undefined
     else if (chunk.last === undefined) link.tell(from, { kind: 'more', id })
     else {
@@ -162,10 +174,20 @@ export class Repair {
     )
   }
 
+  /** This copy may have rows that the donor has removed. That matters to readers only if a delete may be the cause. */
+  #becomeFull(pull: Pull, given: VersionVector | undefined): void {
+    pull.isFull = true
+    // If the vectors are equal, a value may have outlived a delete that this copy has seen.
+    const deletes = pull.isComparison && given?.size !== 0 ? undefined : given
+    if (this.missedRemovalAtMs === undefined) this.#missed = { sinceMs: this.progressAtMs, deletes }
+    else if (deletes !== undefined) this.#missed!.deletes?.claim(deletes)
+    else this.#missed!.deletes = undefined
+  }
+
   #finish(steps: Generator<void>): void {
     if (steps.next().done !== true) return this.#deps.later(() => this.#finish(steps))
     this.#pull = undefined
-    this.missedRemovalAtMs = undefined
+    this.#missed = undefined
     this.#deps.pulled()
   }
 

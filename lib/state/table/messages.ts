@@ -72,7 +72,7 @@ export function decodeTableMessage(payload: Uint8Array): TableMessage {
   const rowsAt = HEAD_AT + bytes.readUInt32LE(1)
   if (rowsAt > bytes.length) throw malformed()
   const [kind, ...fields] = list(decodeValue(bytes.subarray(HEAD_AT, rowsAt)))
-  const [first, second, third, fourth] = fields
+  const [first, second, third, fourth, fifth] = fields
   switch (kind) {
     case 'request':
     case 'reply':
@@ -95,6 +95,7 @@ export function decodeTableMessage(payload: Uint8Array): TableMessage {
         isFull: flag(third),
         rows: bytes.subarray(rowsAt),
         last: optional(fourth, vectorsOf),
+        ...(fifth !== undefined && { deletes: VersionVector.from(fifth) }),
       }
       return { kind, id: whole(first), chunk }
     }
@@ -122,9 +123,10 @@ function fieldsOf(message: Exclude<TableMessage, { kind: 'writes' }>): unknown[]
     case 'more':
       return [message.id]
     case 'chunk': {
-      const { index, isFull, last } = message.chunk
+      const { index, isFull, last, deletes } = message.chunk
       const time = last?.time === undefined ? [] : [last.time]
-      return [message.id, index, isFull, last ? [last.seen.toPlain(), last.forgotten.toPlain(), ...time] : null]
+      const vectors = last ? [last.seen.toPlain(), last.forgotten.toPlain(), ...time] : null
+      return [message.id, index, isFull, vectors, ...(deletes ? [deletes.toPlain()] : [])]
     }
     case 'bye':
       return []

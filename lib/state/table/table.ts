@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer'
 import type { Random } from '../../base/runtime/runtime.js'
-import { Origins } from './origins.js'
+import { mayDelete, Origins } from './origins.js'
 import {
   type Block,
   FINAL,
@@ -95,6 +95,11 @@ export class Table {
     return this.seen.upTo(this.#forgotten)
   }
 
+  /** The writes that this copy has seen and that may be deletes. */
+  get deletes(): VersionVector {
+    return this.seen.upTo(new Map([...this.seen.highest()].filter(([origin]) => mayDelete(origin))))
+  }
+
   /** The latest time of a row that this copy has had, even if that row is forgotten. Each write gets a later one. */
   get lastTime(): number {
     return this.#lastTime
@@ -136,9 +141,7 @@ export class Table {
 
   /** The tombstone has the time of the value, so it beats only what this copy knows. A final one beats every write. */
   remove(row: number, isFinal: boolean = this.#hasUniqueIds, cause: Cause = 'local'): void {
-    const nowMs = this.now()
-    const { time, bytes, at, length } = this.#tombstoneOf(row)
-    this.#put(row, this.#issue(isFinal ? FINAL : time, REMOVED, bytes, at, length, nowMs), cause, nowMs)
+    this.#remove(row, isFinal, cause, true)
   }
 
   /** Removes a row here alone, because each copy finds out by itself. The tombstone keeps the origin and number of the value. */
@@ -211,7 +214,7 @@ export class Table {
 
   evict(): boolean {
     const row = this.shown.oldest
-    if (row !== undefined) this.remove(row)
+    if (row !== undefined) this.#remove(row, this.#hasUniqueIds, 'local', false)
     return row !== undefined
   }
 
@@ -245,9 +248,23 @@ export class Table {
     if (seq > (this.#forgotten.get(origin) ?? 0)) this.#forgotten.set(origin, seq)
   }
 
-  #issue(time: number, end: number, bytes: Buffer, at: number, length: number, nowMs: number): RowVersion {
-    this.origins.next(nowMs)
-    const version = { origin: this.origins.own, seq: this.origins.seq, time, end, bytes, at, length }
+  #remove(row: number, isFinal: boolean, cause: Cause, isDelete: boolean): void {
+    const nowMs = this.now()
+    const { time, bytes, at, length } = this.#tombstoneOf(row)
+    this.#put(row, this.#issue(isFinal ? FINAL : time, REMOVED, bytes, at, length, nowMs, isDelete), cause, nowMs)
+  }
+
+  #issue(
+    time: number,
+    end: number,
+    bytes: Buffer,
+    at: number,
+    length: number,
+    nowMs: number,
+    isDelete = end === REMOVED,
+  ): RowVersion {
+    const { id: origin, seq } = this.origins.next(nowMs, isDelete)
+    const version = { origin, seq, time, end, bytes, at, length }
     this.log.add(version)
     return version
   }

@@ -15,6 +15,8 @@ export interface Chunk {
   /** Whether the donor also lists the rows that the receiver has seen. Their values may be left out. */
   readonly isFull: boolean
   readonly rows: Buffer
+  /** Only in the first full chunk for a peer: the donor's `Table.deletes`. Releases up to 0.5.0 omit it. */
+  readonly deletes?: VersionVector
   /** Only in the last chunk: the vectors of the donor, and its `lastTime` unless it is of an earlier release. */
   readonly last?:
     | { readonly seen: VersionVector; readonly forgotten: VersionVector; readonly time?: number }
@@ -45,6 +47,8 @@ export class Donation {
     const { rows } = this.#table
     const [writer, theirs] = [this.#writer, this.#theirs]
     writer.clear()
+    const deletes =
+      this.#isFull && this.#row === 0 && theirs !== undefined ? { deletes: this.#table.deletes } : undefined
     const endRow = Math.min(rows.top, this.#row + SCAN_ROWS)
     for (; this.#row < endRow && writer.length < CHUNK_BYTES; this.#row++) {
       const row = this.#row
@@ -52,7 +56,7 @@ export class Donation {
       if (theirs?.has(rows.origin(row), rows.seq(row)) !== true) writer.add(rows.version(row))
       else if (this.#isFull && rows.hasValue(row)) writer.add(this.#table.withoutValue(row))
     }
-    const chunk = { index: this.#index++, isFull: this.#isFull, rows: writer.since(0) }
+    const chunk = { index: this.#index++, isFull: this.#isFull, rows: writer.since(0), ...deletes }
     if (this.#row < rows.top) return chunk
     // A finished donation may be kept, but its buffer must not be.
     this.#writer = new RowWriter()

@@ -33,6 +33,7 @@ export function sampleMessages(): Record<string, TableMessage> {
     // As 0.4.0 sends and stores it.
     chunk: { kind: 'chunk', id: 3, chunk: { ...chunk, last: { seen, forgotten: map.table.forgotten } } },
     'chunk-with-time': { kind: 'chunk', id: 3, chunk },
+    'chunk-with-deletes': { kind: 'chunk', id: 3, chunk: new Donation(map.table, seen, true).next() },
     bye: { kind: 'bye' },
     request: { kind: 'request', id: 4, body: encodeHits(hits) },
     reply: { kind: 'reply', id: 4, body: [1, 2, 3, 0, 6, Infinity, Infinity, 900] },
