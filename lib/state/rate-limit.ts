@@ -3,6 +3,7 @@
 import type { Lazy } from '../base/collections/lazy.js'
 import { accepted, checkNames } from '../base/options.js'
 import type { Count, Counters, CountersOptions, CountOptions } from './counters.js'
+import { OF_LIMITER } from './counting/exact-hits.js'
 import { WINDOW } from './counting/windows.js'
 import { STORE_OPTIONS, StoreCounters, shortened } from './store-counters.js'
 
@@ -47,7 +48,7 @@ export class RateLimitStore {
   readonly prefix: string
   readonly localKeys: boolean = false
   readonly #counters: StoreCounters
-  #options: CountOptions & { readonly exact: boolean }
+  #options: CountOptions & { readonly exact: boolean; readonly [OF_LIMITER]: true }
 
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
   constructor(options: LazyRateLimitOptions) {
@@ -55,7 +56,7 @@ export class RateLimitStore {
     const { prefix = 'rl:', exact = false, window } = options
     this.prefix = prefix
     this.#counters = new StoreCounters(options as RateLimitStoreOptions, prefix)
-    this.#options = { windowMs: 60_000, exact, window }
+    this.#options = { windowMs: 60_000, exact, window, [OF_LIMITER]: true }
   }
 
   /** @throws {InvalidOptionError} if the window is not 1 ms to 366 days. Requests fail then, because the limiter may only log this */

@@ -122,7 +122,7 @@ test('a member can open as many maps as a channel has topics', async t => {
   t.throws(() => Array.from({ length: 100 }, (_, n) => cluster.map(`more${n}`)), { message: /1024 topics/ })
 })
 
-test('a hung member fails no exact hit that begins after it is known to be silent', async t => {
+test('a hung member delays no exact hit that begins after it is known to be silent', async t => {
   const group = new StateGroup()
   const members = await group.inOrder('a', 'b', 'c')
   const [store] = members.map(cluster => new ThrottlerStorageTribeline({ cluster }))
@@ -137,7 +137,7 @@ test('a hung member fails no exact hit that begins after it is known to be silen
     t.is((await group.within(20, hit(n))).totalHits, 1)
     await group.run(50)
   }
-  t.true((await early).some(({ status }) => status === 'rejected'))
+  t.true((await early).every(({ status }) => status === 'fulfilled'))
 })
 
 test('with approximate counts, blockDuration blocks a key once, also if a burst steps over the limit', async t => {

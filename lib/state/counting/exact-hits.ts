@@ -18,8 +18,13 @@ const CHECK_MS = 100
 const TIMEOUT_MS = 3_000
 /** Requests have no acknowledgements. After this time the owner is asked for one, so that the channel notices if it is silent. */
 const SUSPECT_MS = 200
+/** After this time the owner counts as silent for one request. A channel that was asleep notices it up to half a second later. */
+const SILENT_MS = 1_200
 /** How long a request waits for a member that has its copy, and is not ready yet. */
 const NEARLY_READY_MS = 200
+
+/** Marks the options of `Counters.add` as those of a limiter store. It passes an application's wrapper of the counters. */
+export const OF_LIMITER: unique symbol = Symbol.for('tribeline.ofLimiter')
 
 interface ExactHitsDeps {
   readonly clock: Clock
@@ -33,8 +38,13 @@ interface ExactHitsDeps {
 }
 
 interface PendingHit extends Hit {
-  /** The members that have certainly not counted it. */
+  /** The members that are not asked again. */
   readonly refused: readonly MemberId[]
+  /** Whether the next owner is asked if this one dies or is silent, although both may then count it. */
+  readonly mayRepeat: boolean
+  ageMs: number
+  /** Set once it has failed, or has gone to another owner. */
+  isOver?: boolean
   resolve(state: WindowState): void
   reject(error: Error): void
 }
@@ -73,8 +83,12 @@ export class ExactHits implements RequestListener {
     return this.#collected.size + this.#sent.size === 0
   }
 
-  add({ key, by, operation }: Hit): Promise<WindowState> {
-    return new Promise((resolve, reject) => this.#route({ key, by, operation, refused: [], resolve, reject }))
+  /** `isOfLimiter`: counting it twice is better than failing its request. That never holds for a refund. */
+  add({ key, by, operation }: Hit, isOfLimiter = false): Promise<WindowState> {
+    const mayRepeat = isOfLimiter && by >= 0
+    return new Promise((resolve, reject) =>
+      this.#route({ key, by, operation, refused: [], mayRepeat, ageMs: 0, resolve, reject }),
+    )
   }
 
   /** Has the owner of a key send the hits that it has collected. Resolves with whether another member has done so in time. */
@@ -118,7 +132,7 @@ export class ExactHits implements RequestListener {
       if (request.owner.id !== member.id) continue
       this.#finish(id)
       if (hasFinished || this.#deps.isLeaving(member.id)) this.#reroute(request)
-      else this.#fail(request)
+      else for (const hit of request.hits) this.#giveUp(hit, member, hit.mayRepeat)
     }
   }
 
@@ -162,10 +176,8 @@ export class ExactHits implements RequestListener {
   }
 
   #respond(to: Member, id: number, hits: readonly Hit[]): void {
-    // Another member may have counted these keys while this one was paused.
-    if (this.mayOwn)
-      void this.#deps.entries.afterWait(isFresh => this.#reply(to, id, isFresh && this.mayOwn ? hits : []))
-    else this.#reply(to, id, [])
+    // After a stall, another member may have counted these hits already. A late delete would even remove newer ones.
+    this.#reply(to, id, this.mayOwn && this.#deps.entries.fresh ? hits : [])
   }
 
   /** Without hits, the reply is a refusal. It follows the rows, so a hit that is answered is on the asking member too. */
@@ -186,7 +198,7 @@ export class ExactHits implements RequestListener {
     this.#finish(id)
     this.#sending.renew()
     if (states === undefined) this.#reroute(request)
-    else for (const [at, hit] of request.hits.entries()) hit.resolve(states[at]!)
+    else for (const [at, hit] of request.hits.entries()) if (!hit.isOver) hit.resolve(states[at]!)
   }
 
   #finish(id: number): void {
@@ -196,12 +208,31 @@ export class ExactHits implements RequestListener {
     this.#hold = undefined
   }
 
+  /** The owner has certainly not counted these hits. */
   #reroute({ owner, hits }: Request): void {
-    for (const hit of hits) this.#route({ ...hit, refused: [...hit.refused, owner.id] })
+    for (const hit of hits) if (!hit.isOver) this.#route({ ...hit, refused: [...hit.refused, owner.id], ageMs: 0 })
   }
 
-  #fail({ owner, hits }: Request): void {
-    for (const hit of hits) hit.reject(this.#deps.unavailable(owner))
+  /** The owner may have counted this hit. */
+  #giveUp(hit: PendingHit, owner: Member, repeats: boolean): void {
+    if (hit.isOver) return
+    if (repeats) this.#route({ ...hit, refused: [...hit.refused, owner.id] })
+    else hit.reject(this.#deps.unavailable(owner))
+    hit.isOver = true
+  }
+
+  #check(id: number, request: Request): void {
+    const { peers } = this.#deps.entries.shared
+    const { owner, hits } = request
+    request.ageMs += CHECK_MS
+    if (request.ageMs > SUSPECT_MS) peers.ask(owner, TIMEOUT_MS / 3)
+    const hasMoved = peers.isSilent(owner.id) || request.ageMs >= SILENT_MS
+    for (const hit of hits) {
+      hit.ageMs += CHECK_MS
+      if (hit.ageMs >= TIMEOUT_MS) this.#giveUp(hit, owner, false)
+      else if (hasMoved && hit.mayRepeat) this.#giveUp(hit, owner, true)
+    }
+    if (hits.every(hit => hit.isOver)) this.#finish(id)
   }
 
   /** One timer serves all requests. */
@@ -210,13 +241,7 @@ export class ExactHits implements RequestListener {
     this.#isWatching = true
     this.#deps.clock.setTimer(CHECK_MS, () => {
       this.#isWatching = false
-      for (const [id, request] of this.#sent) {
-        request.ageMs += CHECK_MS
-        if (request.ageMs > SUSPECT_MS) this.#deps.entries.shared.peers.ask(request.owner, TIMEOUT_MS / 3)
-        if (request.ageMs < TIMEOUT_MS) continue
-        this.#finish(id)
-        this.#fail(request)
-      }
+      for (const [id, request] of [...this.#sent]) this.#check(id, request)
       this.#watch()
     })
   }
