@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { chownSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { chmodSync, chownSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
 import { temporaryFolder } from '../../helpers/temporary-folder.js'
@@ -107,6 +107,22 @@ test('persist: a process of this host that cannot read its folder does not make 
 
 // Only root can run a process as another user.
 if (process.geteuid?.() === 0) {
+  test("persist: root keeps its files if it lacks the capability to open another user's", t => {
+    const folder = temporaryFolder()
+    chownSync(folder, NOBODY, 0)
+    chmodSync(folder, 0o775)
+    const program = `import { createCluster } from 'tribeline'
+      const cluster = await createCluster({ mode: 'standalone', persist: ${JSON.stringify(folder)} })
+      const starts = cluster.map('starts', { persist: true })
+      await starts.ready
+      console.log(cluster.sessions.size + ' ' + starts.size)
+      starts.set(cluster.sessions.create({ attributes: [['user', 'ann']] }).id, 1)
+      await cluster.leave()`
+    const confined = ['--bounding-set=-all,+chown', '--inh-caps=-all', process.execPath, '--input-type=module', '-e']
+    const start = (): string => execFileSync('setpriv', [...confined, program], { encoding: 'utf8' }).trim()
+    t.deepEqual([start(), start(), start()], ['0 0', '1 1', '2 2'])
+  })
+
   for (const users of [
     [NOBODY, 0, NOBODY],
     [0, NOBODY, 0],

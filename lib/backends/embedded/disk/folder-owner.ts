@@ -1,6 +1,6 @@
-import { lchownSync, lstatSync, readdirSync, type Stats, statSync } from 'node:fs'
+import { accessSync, constants, lchownSync, lstatSync, readdirSync, type Stats, statSync } from 'node:fs'
 import path from 'node:path'
-import { attempt } from './files/file-errors.js'
+import { attempt, kindOf } from './files/file-errors.js'
 import { IDENTITY, INNER, isStorageName } from './level-folder.js'
 
 const WRITABLE_BY_ALL = 0o002
@@ -8,10 +8,12 @@ const WRITABLE_BY_ALL = 0o002
 /**
  * Gives the files that root makes in another user's folder to that user. They are private, so a script that is run with sudo would
  * otherwise lock the server out. It does nothing in any other process, and never throws.
+ *
+ * In a container, root may lack the capability to open other users' files. It then takes the first file back, and gives no further one.
  */
 export class FolderOwner {
   readonly #root: string
-  readonly #owner: Stats | undefined
+  #owner: Stats | undefined
 
   constructor(root: string) {
     this.#root = root
@@ -23,8 +25,11 @@ export class FolderOwner {
   readonly give = (file: string): void => {
     const owner = this.#owner
     const status = owner && attempt(() => lstatSync(file))
-    if (owner !== undefined && status?.uid === 0 && (status.isDirectory() || status.nlink === 1))
-      attempt(() => lchownSync(file, owner.uid, owner.gid))
+    if (owner === undefined || status?.uid !== 0 || !(status.isDirectory() || status.nlink === 1)) return
+    attempt(() => lchownSync(file, owner.uid, owner.gid))
+    if (!isLockedOut(file)) return
+    attempt(() => lchownSync(file, status.uid, status.gid))
+    this.#owner = undefined
   }
 
   /** For the database, which makes its files itself. */
@@ -34,6 +39,15 @@ export class FolderOwner {
     for (const folder of attempt(() => lstatSync(inner).isDirectory()) ? [this.#root, inner] : [this.#root])
       for (const name of attempt(() => readdirSync(folder)) ?? [])
         if (isStorageName(name)) this.give(path.join(folder, name))
+  }
+}
+
+function isLockedOut(file: string): boolean {
+  try {
+    accessSync(file, constants.R_OK | constants.W_OK)
+    return false
+  } catch (error) {
+    return kindOf(error) === 'denied'
   }
 }
 
