@@ -36,10 +36,15 @@ export async function chooseAddress(
   membership: MembershipOptions,
 ): Promise<string | undefined> {
   const { known, choice } = discover(network, candidates, membership)
-  let limit: TimeLimit | undefined
-  await Promise.race([known, new Promise<void>(resolve => (limit = new TimeLimit(clock, CHOICE_MS, resolve)))])
-  limit?.cancel()
+  await inTime(clock, known)
   return choice()
+}
+
+/** Undefined if the lookups take too long. */
+export async function inTime<T>(clock: Runtime['clock'], lookups: Promise<T>): Promise<T | undefined> {
+  let limit: TimeLimit | undefined
+  const late = new Promise<undefined>(resolve => (limit = new TimeLimit(clock, CHOICE_MS, () => resolve(undefined))))
+  return await Promise.race([lookups, late]).finally(() => limit?.cancel())
 }
 
 /**
@@ -95,12 +100,18 @@ export class AddressGuess {
   }
 }
 
-/** `choice` uses the results so far. `known` resolves when all are there. */
-function discover(
-  network: Network,
-  candidates: readonly string[],
-  membership: MembershipOptions,
-): { readonly known: Promise<unknown>; choice(): string | undefined } {
+/** What discovery says about the peers. All but `known` have the results so far. */
+interface Discovered {
+  /** Resolves when all results are there, with whether each name has led to an address. */
+  readonly known: Promise<boolean>
+  readonly listed: ReadonlySet<string>
+  /** The addresses of this host from which routes lead to the peers. */
+  readonly sources: ReadonlySet<string | undefined>
+  choice(): string | undefined
+}
+
+/** Looks up the listed peers, and the routes to them. */
+export function discover(network: Network, candidates: readonly string[], membership: MembershipOptions): Discovered {
   const listed = new Set<string>()
   const sources = new Set<string | undefined>()
   const routes: Promise<unknown>[] = []
@@ -111,30 +122,36 @@ function discover(
     routes.push(network.sourceAddress(peer).then(source => sources.add(source)))
   }
   return {
-    known: lookUpAll(network, membership, note).then(() => Promise.allSettled(routes)),
+    known: lookUpAll(network, membership, note).then(hasAll => Promise.allSettled(routes).then(() => hasAll)),
+    listed,
+    sources,
     choice: () => candidates.find(one => listed.has(one)) ?? candidates.find(one => sources.has(one)),
   }
 }
 
-/** Resolves when each name has a result or has failed. */
+/** Resolves when each name has a result or has failed, with whether none has failed. */
 function lookUpAll(
   network: Network,
   { members, dns }: MembershipOptions,
   note: (peer: Endpoint) => void,
-): Promise<void> {
+): Promise<boolean> {
   const discovery = new ListedMembers(network, members, dns)
   const open = new Set(discovery.unanswered)
+  let hasAll = true
   return new Promise(resolve => {
     const finished = (name = ''): void => {
       open.delete(name)
-      if (open.size === 0) resolve()
+      if (open.size === 0) resolve(hasAll)
     }
     discovery.find({
       found(peers, name) {
         for (const peer of peers) note(peer)
         finished(name)
       },
-      failed: finished,
+      failed(name) {
+        hasAll = false
+        finished(name)
+      },
     })
   })
 }

@@ -5,6 +5,7 @@ import type { ChannelOptions } from './channel-options.js'
 import { isWildcard } from './membership/address-text.js'
 import { announcedEndpoint } from './membership/own-address.js'
 import { workerName } from './membership/worker-name.js'
+import { checkNetwork } from './network-check.js'
 import { ChannelReceiver } from './transport/channel-receiver.js'
 import { ChannelSender } from './transport/channel-sender.js'
 import { isApplicationTraffic } from './transport/traffic.js'
@@ -25,6 +26,8 @@ export function transportOf(
   let guess: AddressGuess | undefined
   return {
     async listen() {
+      // Without multicast, nothing else notices that the network is missing.
+      if (options.membership.service === 'static') await checkNetwork(runtime, options)
       const candidates = addressCandidates(runtime.network, options)
       const chosen = candidates.length > 0 ? await chooseAddress(runtime, candidates, options.membership) : undefined
       const listening = await receiver.start(chosen)

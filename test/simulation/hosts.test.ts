@@ -121,6 +121,15 @@ test.serial('a member that has guessed the right address reports nothing', async
   t.deepEqual([codes, await problems()], [[], ''])
 })
 
+function setEnvironment(t: ExecutionContext, environment: string): void {
+  const before = process.env['NODE_ENV']
+  process.env['NODE_ENV'] = environment
+  t.teardown(() => {
+    if (before === undefined) delete process.env['NODE_ENV']
+    else process.env['NODE_ENV'] = before
+  })
+}
+
 const STARTS = [
   ['without a network, a member starts on loopback and warns', offline, 'development', ['TRIBELINE_NO_NETWORK'], []],
   ['without a network, a start in production fails', offline, 'production', [], ['LISTEN_FAILED']],
@@ -129,12 +138,7 @@ const STARTS = [
 ] as const
 for (const [title, changed, environment, warnings, failures] of STARTS) {
   test.serial(title, async t => {
-    const before = process.env['NODE_ENV']
-    process.env['NODE_ENV'] = environment
-    t.teardown(() => {
-      if (before === undefined) delete process.env['NODE_ENV']
-      else process.env['NODE_ENV'] = before
-    })
+    setEnvironment(t, environment)
     const { sim, codes, errors, messages } = hosts(t, changed)
     const member = sim.start('a')
     await sim.runUntil(() => member.node !== undefined || errors.length > 0, { within: 60_000 })
@@ -142,6 +146,49 @@ for (const [title, changed, environment, warnings, failures] of STARTS) {
     for (const message of messages) t.is(message.startsWith('This host has no network'), changed === offline, message)
     t.is(member.node?.channel.local.host, failures.length > 0 ? undefined : '127.0.0.1')
   })
+}
+
+const BRIDGE = '172.17.0.1'
+const PEER = '10.9.0.1:4000'
+/** A host that has only loopback and these addresses, and routes only to them. */
+const withOnly =
+  (...own: string[]) =>
+  (network: Network): Partial<Network> => ({
+    addresses: () => ['127.0.0.1', ...own].map((address, at) => ({ address, family: 'IPv4', internal: at === 0 })),
+    sourceAddress: async ({ host }) => (host.startsWith('127.') ? '127.0.0.1' : own.find(one => one === host)),
+    secured: security => ({ ...network.secured!(security), listen: async endpoint => ({ endpoint, close() {} }) }),
+    lookup: async name => (name === 'this-host' ? ['127.0.1.1'] : Promise.reject(new Error('EAI_AGAIN'))),
+  })
+const routed = (network: Network): Partial<Network> => ({
+  ...withOnly(BRIDGE)(network),
+  sourceAddress: async () => BRIDGE,
+})
+const sandboxed = (network: Network): Partial<Network> => ({
+  ...withOnly(BRIDGE)(network),
+  sourceAddress: async () => undefined,
+})
+for (const [title, changed, members, address, isLate] of [
+  ['a peer is listed, and the host has no address', withOnly(), [PEER], 'auto', true],
+  ['it listens on all addresses, and has none', withOnly(), [PEER, '127.0.0.1:4001'], '0.0.0.0', true],
+  ['a name cannot be looked up without an address', withOnly(), ['web:4000'], 'auto', true],
+  ['the host has only a bridge for containers', withOnly(BRIDGE), [PEER], 'auto', true],
+  ['only loopback is listed', withOnly(), ['localhost:4001', '127.0.0.1:4002'], 'auto', false],
+  ['the listed name leads to loopback', withOnly(), ['this-host:4001'], 'auto', false],
+  ['it is told to listen on loopback', withOnly(), [PEER], '127.0.0.1', false],
+  ['the peer has a route', routed, [PEER], 'auto', false],
+  ['the process cannot find any route', sandboxed, [PEER], 'auto', false],
+] as const) {
+  for (const environment of ['production', 'development']) {
+    const fails = isLate && environment === 'production'
+    test.serial(`in ${environment}, a start ${fails ? 'fails' : 'succeeds'} if ${title}`, async t => {
+      setEnvironment(t, environment)
+      const options = { membership: { service: 'static', members: [...members] }, receiver: { address } } as const
+      const { sim, codes, errors } = hosts(t, changed, options)
+      const member = sim.start('a')
+      await sim.runUntil(() => member.node !== undefined || errors.length > 0, { within: 60_000 })
+      t.deepEqual([codes, errors], [isLate && !fails ? ['TRIBELINE_NO_NETWORK'] : [], fails ? ['LISTEN_FAILED'] : []])
+    })
+  }
 }
 
 test.serial('a start on an address of another host fails, and names the option', async t => {
