@@ -50,6 +50,7 @@ export interface ClusterParts extends AdminParts {
   /** Finds all sessions of the cluster. */
   readonly index?: Pick<SessionIndex, 'scan'>
   keysOf?(name: KeysName): NamedKeys | undefined
+  slowMembers?(): readonly string[]
 }
 
 /** Responds to all requests about this member, and acts on it. */
@@ -136,6 +137,7 @@ export class MemberResponder implements Responder {
       viewHash: channel.viewHash(),
       silent: [...this.#log.silent],
       silentServers: channel.hosts.filter(({ name }) => this.#log.silent.has(name)).map(placeOf),
+      slowMembers: this.#deps.slowMembers?.(),
       servers: this.#servers(),
       missing: this.#missing.list(),
       unreachable: this.#deps.unreachable?.(),

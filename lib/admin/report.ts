@@ -113,6 +113,7 @@ export function reportOf(
       ...[...unreached].map(name => `${name} ${notReached}`),
       ...responses.filter(({ isSilent }) => isSilent).map(({ member, problem }) => `${member.name} ${problem}`),
       ...members.flatMap(member => problemsOf(member, writesPerSecond)),
+      ...slowMembersOf(statuses),
       ...(lacksOwners(statuses) ? [NO_OWNER] : incompleteOf(statuses)),
       ...smallQuorumOf(statuses),
       ...withoutDatabase(statuses),
@@ -180,6 +181,14 @@ function withoutDatabase(statuses: readonly MemberStatus[]): string[] {
   return statuses
     .filter(status => status.isInGrid === false || (status.isInGrid === true && productOf(status) !== product))
     .map(({ name }) => `${name} does not use ${product}, but other members do: it lacks their sessions (sessions.home)`)
+}
+
+function slowMembersOf(statuses: readonly MemberStatus[]): string[] {
+  const remedy = 'Move its long synchronous work into a worker thread, and check its CPU and network'
+  return [...new Set(statuses.flatMap(({ slowMembers = [] }) => slowMembers))].map(slow => {
+    const waiting = statuses.filter(({ slowMembers }) => slowMembers?.includes(slow)).map(({ name }) => name)
+    return `${slow} keeps ${waiting.sort().join(', ')} waiting: it often acknowledges their writes late. ${remedy}`
+  })
 }
 
 function duplicateNamesOf(statuses: readonly MemberStatus[], nowMs: number): string[] {

@@ -90,6 +90,8 @@ export interface MemberStatus {
   readonly silent: readonly string[]
   /** The same members, with their addresses. Older versions do not report it. */
   readonly silentServers?: readonly Member[]
+  /** Names of the servers for whose acknowledgements it has waited 250 ms or more, three times in the last 30 s. */
+  readonly slowMembers?: readonly string[] | undefined
   /** Names of the servers that this member sees, itself included, in order. Older versions do not report it. */
   readonly servers?: readonly string[]
   /** The servers that this member has seen end without a graceful shutdown. Older versions omit this field. */

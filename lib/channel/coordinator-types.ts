@@ -19,6 +19,8 @@ interface CoordinatorEvents {
   silent(member: Member, isSilent: boolean): void
   /** Called in each tick while some members are silent. */
   waited(): void
+  /** This process has not just been paused, so a missing response is another member's delay. */
+  tickedOnTime?(): void
   alone(report: AloneReport): void
 }
 

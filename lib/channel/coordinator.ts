@@ -1,7 +1,7 @@
 import debugging from 'debug'
 import { hexWord } from '../base/collections/hash64.js'
 import type { Clock, Timer } from '../base/runtime/runtime.js'
-import { Scheduler, SLEEP_MS, type Ticker } from '../base/runtime/scheduler.js'
+import { JITTER_MS, Scheduler, SLEEP_MS, type Ticker } from '../base/runtime/scheduler.js'
 import { LastTick } from '../base/runtime/tick.js'
 import { sleep } from '../base/runtime/time-limit.js'
 import { ClockReader } from './clock-reader.js'
@@ -422,6 +422,7 @@ export class ChannelCoordinator {
     this.#heartbeats.sweep(nowMs)
     this.#transport.tick(ticks)
     if (this.silent.size > 0) this.#deps.events.waited()
+    if (lateMs <= JITTER_MS) this.#deps.events.tickedOnTime?.()
   }
 
   /** Returns the time, after it has checked whether this process was paused. */

@@ -52,6 +52,14 @@ export class Deadlines<D extends Dated = Dated> implements Iterable<D> {
     return all.values()
   }
 
+  /** For each timeout, the oldest entry, if it has waited at least this long. */
+  olderThan(ms: number): D[] {
+    const nowMs = this.#clock.monotonic()
+    return [...this.#queues.values()].flatMap(({ first, timeoutMs }) =>
+      first !== undefined && nowMs - (first.dueMs - timeoutMs) >= ms ? (first as D) : [],
+    )
+  }
+
   /** Calls its `timeout` once after `timeoutMs`, unless it is removed. It must not be waiting already. */
   add(dated: D, timeoutMs: number): void {
     const now = this.#clock.monotonic()

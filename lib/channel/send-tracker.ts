@@ -12,7 +12,10 @@ const FAULTS: Partial<Record<MemberOutcome, FaultyMember['reason']>> = {
 
 type Known = 'nothing' | 'received' | 'applied' | 'faulty'
 
-/** Gathers what became of one message at each member into a receipt. Calls `settled` once, as soon as the outcome is certain. */
+/**
+ * Gathers what became of one message at each member into a receipt. Calls `settled` once, as soon as the outcome is certain. A message
+ * that all receivers must acknowledge waits for each of them even if one has failed, because its sender relies on the others.
+ */
 export class SendTracker extends Dated {
   /** Set for a message of the application without `to`. */
   isBroadcast = false
@@ -52,6 +55,11 @@ export class SendTracker extends Dated {
     return this.#done
   }
 
+  /** The members that may still acknowledge. */
+  get awaited(): Member[] {
+    return this.#to.filter((_, index) => this.#isOpen(this.#known[index] as Known))
+  }
+
   /** Notes the outcome at one member. After its first final outcome, further ones are ignored. */
   outcome(member: Member, outcome: MemberOutcome): void {
     if (this.#done) return
@@ -87,18 +95,28 @@ export class SendTracker extends Dated {
 
   override timeout(): void {
     if (this.#done) return
-    this.#to.forEach((member, index) => {
-      if (this.#isOpen(this.#known[index] as Known)) this.#faulty.push({ member, reason: 'timeout' })
-    })
-    this.#finish('unknown')
+    const outcome = this.#confirmed + this.#open < this.#wanted ? 'short' : 'unknown'
+    for (const member of this.awaited) this.#faulty.push({ member, reason: 'timeout' })
+    this.#finish(outcome)
+  }
+
+  get #confirmed(): number {
+    return this.#ack === 'applied' ? this.#applied : this.#received
+  }
+
+  /** How many members may still acknowledge. */
+  get #open(): number {
+    let open = 0
+    for (const known of this.#known) if (this.#isOpen(known)) open++
+    return open
   }
 
   #judge(): void {
-    const confirmed = this.#ack === 'applied' ? this.#applied : this.#received
+    const confirmed = this.#confirmed
     if (confirmed >= this.#wanted) return this.#finish('met')
-    let possible = confirmed
-    for (const known of this.#known) if (this.#isOpen(known)) possible++
-    if (possible < this.#wanted) this.#finish('short')
+    const open = this.#open
+    const waitsForEach = this.#wantsAll || this.#wanted === this.#to.length
+    if (waitsForEach ? open === 0 : confirmed + open < this.#wanted) this.#finish('short')
     else if (this.#silent !== undefined && !this.#isWaiting(this.#silent)) this.timeout()
   }
 

@@ -17,6 +17,7 @@ import type { Member, MemberId } from './membership/member.js'
 import type { DisappearedReason } from './membership/member-table-types.js'
 import { NOTHING_WANTED } from './receipt-rules.js'
 import { SendTracker } from './send-tracker.js'
+import { SLOW_MS, SlowMembers } from './slow-members.js'
 import type {
   AckMode,
   DeliveryOutcome,
@@ -203,6 +204,7 @@ export class TopicHub {
   /** A topic with advertisements was opened or closed, which all members should notice. */
   #hasNews = false
   readonly #trackers: Deadlines<SendTracker>
+  readonly #slow = new SlowMembers()
   readonly #outstanding = { library: 0, application: 0 }
 
   constructor(deps: TopicHubDeps) {
@@ -404,6 +406,18 @@ export class TopicHub {
   waited(): void {
     const silent = this.#deps.silent()
     for (const tracker of this.#trackers) giveUp(tracker, silent)
+  }
+
+  /** Call it now and then. */
+  noteSlowMembers(): void {
+    if (this.#trackers.size === 0) return
+    const { clock, silent } = this.#deps
+    for (const { awaited } of this.#trackers.olderThan(SLOW_MS))
+      for (const member of awaited) if (!silent().has(member.id)) this.#slow.waitedFor(member, clock.monotonic())
+  }
+
+  get slowHosts(): Member[] {
+    return this.hosts.filter(member => this.#slow.has(member, this.#deps.clock.monotonic()))
   }
 
   /** A method of its own, because a closure in `send` would also slow down messages that need no acknowledgement. */

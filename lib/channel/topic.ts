@@ -36,7 +36,8 @@ export interface DroppedMessage {
 export interface SendReceipt {
   /**
    * `met`: at least `wanted` members acknowledged. `short`: it is certain that fewer will. `unknown`: the time was up.
-   * The last two do not undo the message, which may still arrive.
+   * The last two do not undo the message, which may still arrive. If all receivers are wanted, `short` comes only when the others have
+   * responded too, or the time is up.
    */
   readonly outcome: 'met' | 'short' | 'unknown'
   /** How many were to acknowledge. With `all`: the receivers at the time of sending, at least 1. With ack `none`: 0. */
@@ -46,7 +47,7 @@ export interface SendReceipt {
   /** Receivers known to have merged it by then; counted with ack `applied` only. */
   readonly applied: number
   /**
-   * Receivers known to have failed by then, and with `unknown` those that were silent. `met` may name some, too.
+   * Receivers known to have failed by then, and those that had not responded when the time was up. `met` may name some, too.
    * Members that were already gone are not named, and neither are the servers of Redis.
    */
   readonly faulty: readonly FaultyMember[]

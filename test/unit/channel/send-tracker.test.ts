@@ -35,14 +35,30 @@ test('nobody there, or fewer than asked for, is short at once', t => {
   t.like(track([], 'received', 0)[1][0], { outcome: 'met', wanted: 0 })
 })
 
-test('short as soon as it can no longer be met; the faulty are named', t => {
-  const [tracker, receipts] = track(members, 'applied', 'all')
-  tracker.outcome(a, 'applied')
+test('some copies are short as soon as they can no longer be met; the faulty are named', t => {
+  const [tracker, receipts] = track(members, 'applied', 2)
+  tracker.outcome(a, 'disappeared')
   tracker.outcome(b, 'deferred')
-  t.deepEqual(receipts, [
-    { outcome: 'short', wanted: 3, received: 2, applied: 1, faulty: [{ member: b, reason: 'deferred' }] },
-  ])
+  t.like(receipts, [{ outcome: 'short', wanted: 2, received: 1, applied: 0, faulty: [{ member: a }, { member: b }] }])
 })
+
+for (const copies of ['all', 3] as const) {
+  for (const [end, applied, late] of [
+    [(tracker: SendTracker) => tracker.outcome(c, 'applied'), 2, false],
+    [(tracker: SendTracker) => tracker.silent(c.id), 1, true],
+    [(tracker: SendTracker) => tracker.timeout(), 1, true],
+  ] as const) {
+    test(`${copies} copies wait for the others after a failure, until ${String(end).replace(/.*=> /, '')}`, t => {
+      const [tracker, receipts] = track(members, 'applied', copies)
+      tracker.outcome(b, 'deferred')
+      tracker.outcome(a, 'applied')
+      t.deepEqual(receipts, [])
+      end(tracker)
+      const faulty = [{ member: b, reason: 'deferred' }, ...(late ? [{ member: c, reason: 'timeout' }] : [])]
+      t.deepEqual(receipts, [{ outcome: 'short', wanted: 3, received: applied + 1, applied, faulty }])
+    })
+  }
+}
 
 test('received does not count as applied, and silence is unknown', t => {
   const [tracker, receipts] = track([a, b], 'applied', 'all')
