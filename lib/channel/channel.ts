@@ -9,7 +9,7 @@ import { isProduction } from '../base/runtime/node-development.js'
 import type { Network, Runtime } from '../base/runtime/runtime.js'
 import { Scheduler } from '../base/runtime/scheduler.js'
 import { pollUntil } from '../base/runtime/time-limit.js'
-import { Warnings, warn } from '../base/warnings.js'
+import { Warnings } from '../base/warnings.js'
 import { APPLICATION, isApplicationTopic, NAME_RULE, outcomeOf } from './application-topics.js'
 import type { ChannelOptions, MembershipOptions } from './channel-options.js'
 import { warnOfClearText } from './clear-text-warning.js'
@@ -25,6 +25,7 @@ import type { DisappearedReason } from './membership/member-table-types.js'
 import type { MembershipService } from './membership/membership-service.js'
 import { MulticastService } from './membership/multicast-service.js'
 import { StaticService } from './membership/static-service.js'
+import { warnOfNoNetwork } from './network-check.js'
 import { watchPortConflict } from './port-conflict.js'
 import { BufferLimit, bufferLimitOfProcess } from './pubsub/buffer-limit.js'
 import type { PubSub, PubSubStats } from './pubsub/pubsub.js'
@@ -214,6 +215,7 @@ export class Channel extends Emitter<ChannelEvents> {
           refill: (member, topic, keys, lost) => this.#hub.refill(member, topic, keys, lost),
           silent: (member, isSilent) => this.#guard.emit(isSilent ? 'memberSilent' : 'memberAnswers', member),
           waited: () => this.#hub.waited(),
+          tickedOnTime: () => this.#hub.noteSlowMembers(),
           clockDivergence: (member, aheadMs) => this.#guard.emit('clockDivergence', member, aheadMs),
           alone: report => {
             warnAlone(report)
@@ -428,6 +430,11 @@ export class Channel extends Emitter<ChannelEvents> {
     return this.#coordinator.unreachable
   }
 
+  /** The other servers for whose responses this member has often had to wait lately. @internal */
+  get slowHosts(): readonly Member[] {
+    return this.#hub.slowHosts
+  }
+
   /** Set if this member has guessed the wrong address, or cannot announce it by multicast: a sentence without its name. @internal */
   get addressProblem(): string | undefined {
     return this.#coordinator.addressProblem
@@ -452,8 +459,7 @@ export class Channel extends Emitter<ChannelEvents> {
     const isAnnounced = (): boolean => this.#rpcs.directory.isAnnounced || isOver()
     if (!isAnnounced()) await pollUntil(clock, isAnnounced, timeoutMs)
     this.#coordinator.isExcused = this.#rpcs.isDrained = true
-    const isDone = (): boolean => this.#rpcs.running + this.#rpcs.awaited === 0 || isOver()
-    if (!isDone()) await pollUntil(clock, isDone, timeoutMs)
+    await this.#rpcs.finish(timeoutMs, isOver)
   }
 
   /**
@@ -566,7 +572,7 @@ export class Channel extends Emitter<ChannelEvents> {
     this.#state = 'running'
     if (this.#isSimulated || this.#options.isStandalone === true) return
     this.#unwatchExit = watchExit(() =>
-      this.#hub.unconfirmed + this.#rpcs.awaited > 0 || this.#pubsubs.hasUnconfirmed
+      this.#hub.unconfirmed + this.#rpcs.awaited.size > 0 || this.#pubsubs.hasUnconfirmed
         ? 'with messages that other members have not confirmed'
         : undefined,
     )
@@ -585,7 +591,7 @@ export class Channel extends Emitter<ChannelEvents> {
     this.#rpcs.beginLeaving()
     // A drain has waited for the calls as long as its caller allows.
     const awaitsReplies = (): boolean =>
-      this.#rpcs.awaited > 0 && !this.#rpcs.isDrained && clock.monotonic() < startMs + OWN_CALLS_MS
+      this.#rpcs.awaited.size > 0 && !this.#rpcs.isDrained && clock.monotonic() < startMs + OWN_CALLS_MS
     const isAnswered = (): boolean =>
       directory.isAnnounced && !directory.isCalling(this.local.id) && replies.isEmpty && !awaitsReplies()
     if (!this.#pubsubs.isEmpty || !isAnswered())
@@ -644,12 +650,6 @@ function serviceOf(world: Pick<Runtime, 'clock' | 'network'>, options: ChannelOp
   const multicast = new MulticastService(world, { group, ...membership, offline })
   // Certificates protect connections only.
   return security?.keys.length === 0 ? new HintService(multicast) : multicast
-}
-
-function warnOfNoNetwork(): void {
-  const effect =
-    'This host has no network, so the member uses the loopback interface and finds only members on this host'
-  warn('TRIBELINE_NO_NETWORK', `${effect}. Restart it when the network is back, if it should find others`)
 }
 
 function discoveryOf(network: Network, { members, dns = [] }: MembershipOptions): ListedMembers | undefined {

@@ -162,6 +162,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       forgetAfterMs: options.channel.membership.forgetMemberAfterMs,
       unreachable: () => channel.unreachable,
       addressProblem: () => channel.addressProblem,
+      slowMembers: () => channel.slowHosts.map(({ name }) => name),
       hasUnknownMembers: () => unknownMembers?.isProblem === true,
       waitsFor: () => this.#start.waitsFor,
       stillAwaits: () => (this.#state === 'ready' ? this.#start.stillAwaits : undefined),
@@ -373,8 +374,9 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   }
 
   /**
-   * Waits for pending writes and messages, says goodbye and stops, all within 5 s. The other members keep their copies of the
-   * sessions, unless `expireSessionsOnShutdown` is set. From the call on, requests get status 503.
+   * Waits for pending writes and messages, says goodbye and stops, all within 5 s, unless a slow disk needs longer for its last
+   * syncs. The other members keep their copies of the sessions, unless `expireSessionsOnShutdown` is set.
+   * From the call on, requests get status 503.
    */
   leave(): Promise<void> {
     this.#left ??= held(this.#runtime.clock, this.#leave())
@@ -430,7 +432,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     await Promise.all([this.#layer.close(hasJoined), untilFlushed(clock, areMapsFlushed)])
     this.rebalancer?.close()
     this.#shared.close()
-    await this.channel.stopAfter(clock.monotonic() - startMs)
+    await Promise.all([this.channel.stopAfter(clock.monotonic() - startMs), this.#layer.storage?.tables?.whenSynced()])
     this.#log.record('TRIBELINE_LEFT', 'has left the group')
     this.#become('left')
   }

@@ -1,13 +1,17 @@
 import type { Clock } from '../../base/runtime/runtime.js'
+import { pollUntil } from '../../base/runtime/time-limit.js'
 import { Deadlines } from '../deadlines.js'
 import type { Member, MemberId } from '../membership/member.js'
 import { ownerOf } from '../membership/owner.js'
 import { HandlerDirectory, type HandlerDirectoryDeps } from './handler-directory.js'
 import { RPC_PROTOCOL } from './messages.js'
+import { OpenWork } from './open-work.js'
 import { WaitingReplies } from './waiting-replies.js'
 
 /** The limit for waiting replies, however much memory the process has. */
 const REPLY_BYTES_MAX = 256 * 2 ** 20
+/** How long a drain waits for calls that begin after its handlers have finished. A timer may make such calls without end. */
+const LATER_CALLS_MS = 2_000
 
 interface ApplicationRpcsDeps extends Omit<HandlerDirectoryDeps, 'members'> {
   readonly clock: Clock
@@ -36,9 +40,9 @@ export class ApplicationRpcs {
   /** When the callers of the requests that are being handled give up. */
   readonly deadlines: Deadlines
   /** Requests whose handler is running, or whose reply has not arrived. A drain waits for them. */
-  running = 0
+  readonly running: OpenWork = new OpenWork()
   /** Requests of this member that await replies. */
-  awaited = 0
+  readonly awaited: OpenWork = new OpenWork()
   /** The id of the next request. All RPCs share it, so that one that is opened again takes no reply to its predecessor. */
   nextId = 0
   /** Whether requests of other members are refused. */
@@ -88,6 +92,17 @@ export class ApplicationRpcs {
   beginLeaving(): void {
     this.#isLeaving = true
     this.handlersChanged()
+  }
+
+  /** Waits for the running handlers, then for each call that has begun by then, and then briefly for later calls. */
+  async finish(timeoutMs: number, isOver: () => boolean): Promise<void> {
+    const { running, awaited } = this
+    const until = (isDone: () => boolean, ms = timeoutMs): Promise<void> =>
+      pollUntil(this.channel.clock, () => isDone() || isOver(), ms)
+    await until(running.mark())
+    // This member's own calls may have started handlers here.
+    for (const isDone of [running.mark(), awaited.mark()]) await until(isDone)
+    await until(() => running.size + awaited.size === 0, LATER_CALLS_MS)
   }
 
   /** Call when the channel has stopped. */

@@ -3,6 +3,7 @@ import type { Member, MemberId } from '../membership/member.js'
 import type { DeliveryOutcome } from '../topic.js'
 import type { ApplicationRpcs } from './application-rpcs.js'
 import { detailsOf, encodeMessage } from './messages.js'
+import type { Period } from './open-work.js'
 import type { AbortableRpcHandler, RpcContext, RpcTopic } from './rpc-types.js'
 import type { WaitingReply } from './waiting-replies.js'
 
@@ -19,6 +20,8 @@ class Incoming extends Dated {
   /** Set when nobody waits for the reply any more. */
   isAbandoned = false
   waiting: WaitingReply | undefined
+  /** Only for the application's RPCs. */
+  period: Period | undefined
   readonly #abandon: (request: Incoming) => void
   #controller: AbortController | undefined
 
@@ -84,7 +87,7 @@ export class Responder {
     const request = new Incoming(id, from, this.#abandon)
     this.#handling++
     if (application !== undefined) {
-      application.running++
+      request.period = application.running.begin()
       this.#awaited.get(keyOf(id, from))?.timeout()
       this.#awaited.set(keyOf(id, from), request)
       if (Number.isFinite(timeoutMs)) application.deadlines.add(request, timeoutMs as number)
@@ -97,7 +100,7 @@ export class Responder {
       .catch(error => this.#fail(request, error))
       .finally(() => {
         this.#release(request)
-        if (application !== undefined) application.running--
+        application?.running.end(request.period as Period)
       })
     return 'applied'
   }
@@ -130,7 +133,7 @@ export class Responder {
     application.deadlines.remove(request)
     if (request.waiting === undefined) return
     application.replies.delete(request.waiting)
-    application.running--
+    application.running.end(request.period as Period)
   }
 
   #fail(request: Incoming, error: unknown): void {
@@ -177,7 +180,7 @@ export class Responder {
       retry,
       giveUp: isNoRoomError ? undefined : giveUp,
     }
-    if (request.waiting === undefined) application.running++
+    if (request.waiting === undefined) application.running.begin(request.period)
     request.waiting = reply
     retry()
   }

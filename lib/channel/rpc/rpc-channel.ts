@@ -10,6 +10,7 @@ import type { Member, MemberId } from '../membership/member.js'
 import type { DeliveryOutcome, TopicListener } from '../topic.js'
 import type { ApplicationRpcs, OpenRpc } from './application-rpcs.js'
 import { decodeMessage, detailsOf, type ErrorDetails, encodeMessage } from './messages.js'
+import type { Period } from './open-work.js'
 import { Responder } from './responder.js'
 import { RpcError } from './rpc-error.js'
 import type { AbortableRpcHandler, RpcMissing, RpcReply, RpcRequestOptions, RpcResult, RpcTopic } from './rpc-types.js'
@@ -25,6 +26,7 @@ interface Pending {
   readonly mode: NonNullable<RpcRequestOptions['mode']>
   readonly replies: RpcReply[]
   readonly missing: RpcMissing[]
+  period: Period | undefined
   /** `reason` is that of the members that still owe a reply. */
   readonly finish: (reason: RpcMissing['reason']) => void
 }
@@ -132,7 +134,7 @@ export class RpcChannel<Request = unknown, Reply = unknown> {
         end(true)
         reject(signal?.reason)
       })
-      const pending = { asked, isBroadcast: to === undefined, total, mode, replies, missing, finish }
+      const pending = { asked, isBroadcast: to === undefined, total, mode, replies, missing, period: undefined, finish }
       this.#remember(id, pending)
       try {
         this.#send(id, request, timeoutMs, pending)
@@ -302,15 +304,15 @@ export class RpcChannel<Request = unknown, Reply = unknown> {
   #remember(id: number, pending: Pending): void {
     this.#pending.set(id, pending)
     for (const member of pending.asked.keys()) this.#count(member, 1)
-    if (this.#application !== undefined) this.#application.awaited++
+    pending.period = this.#application?.awaited.begin()
   }
 
-  #forget(id: number, { asked }: Pending, isCancelled: boolean): void {
+  #forget(id: number, { asked, period }: Pending, isCancelled: boolean): void {
     if (!this.#pending.delete(id)) return
     const owing = [...asked.keys()]
     asked.clear()
     for (const member of owing) this.#count(member, -1)
-    if (this.#application !== undefined) this.#application.awaited--
+    if (period !== undefined) this.#application?.awaited.end(period)
     if (isCancelled && owing.length > 0) this.#cancel(id, owing)
   }
 

@@ -42,6 +42,8 @@ export interface StoredTable {
 export interface TableStorage {
   /** `name`: with its kind, such as `map:codes`. The files are read from a later turn on. */
   open(name: string, host: StorageHost): StoredTable
+  /** Resolves when the tables that are closed would survive a power loss, or after a warning. */
+  whenSynced(): Promise<void>
   /** Call it for a name that is opened without `persist`. Its files, if it has any, would miss the changes. */
   warnIfStored(name: string): void
 }

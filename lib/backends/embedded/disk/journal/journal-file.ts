@@ -64,11 +64,9 @@ export class JournalFile {
     return this.#syncing
   }
 
-  /** Throws the errors of the file system. */
-  syncNow(): void {
-    if (this.isSynced) return
-    this.#folder.fs.syncNow(this.#fd)
-    this.#folder.syncNow()
+  /** As `sync`, but it also covers the entries that a running sync has missed. */
+  async syncAll(): Promise<unknown> {
+    return (await this.#syncing) || (!this.isSynced && (await this.sync()))
   }
 
   close(): void {

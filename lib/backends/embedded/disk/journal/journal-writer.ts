@@ -31,8 +31,8 @@ interface JournalWriterDeps extends JournalDeps {
   readonly folder: JournalFolder
   /** How a message begins that names this journal. */
   readonly title: string
-  /** Whether a journal is synced before it is closed. */
-  readonly isDurable?: boolean
+  /** If it is given, a journal is synced before it is closed. The set has each such sync while it runs. */
+  readonly lastSyncs?: Set<Promise<void>>
   /** Whether a process runs that shortens the journals. Default: one does. */
   hasHolder?(): boolean
   /** Called if entries that were appended may not be in the folder after all. */
@@ -99,13 +99,7 @@ export class JournalWriter {
 
   close(): void {
     this.#isClosed = true
-    try {
-      if (this.#deps.isDurable === true) this.#file?.syncNow()
-    } catch (error) {
-      this.#synced(error)
-    }
-    this.#file?.close()
-    this.#file = undefined
+    this.#leaveFile()
   }
 
   /** Returns false if the file was sealed, because the holder may then have read it before this entry was there. */
@@ -156,8 +150,15 @@ export class JournalWriter {
   }
 
   #leaveFile(): void {
-    if (this.#deps.isDurable === true) this.sync()
-    this.#file?.close()
+    const { lastSyncs } = this.#deps
+    const file = this.#file
     this.#file = undefined
+    if (file === undefined || file.isSynced || lastSyncs === undefined) return file?.close()
+    const synced: Promise<void> = file.syncAll().then(error => {
+      lastSyncs.delete(synced)
+      file.close()
+      this.#synced(error)
+    })
+    lastSyncs.add(synced)
   }
 }

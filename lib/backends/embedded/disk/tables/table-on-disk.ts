@@ -35,6 +35,8 @@ export interface TableOnDiskDeps extends JournalDeps {
   readonly name: string
   readonly files: TableFiles
   readonly watch: ReplacementWatch
+  /** See `JournalWriterDeps.lastSyncs`. */
+  readonly lastSyncs: Set<Promise<void>>
   /** Until this monotonic time, a start waits for the folders of other hosts. */
   readonly awaitUntilMs: number
   folderId(): string | undefined
@@ -81,7 +83,6 @@ export class TableOnDisk implements StoredTable {
       ...deps,
       folder: files.journals,
       title: `The journal of ${name}`,
-      isDurable: true,
       lost,
     })
     this.#failure = health.failure()

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import path from 'node:path'
 import type { Timer } from '../../../../base/runtime/runtime.js'
+import { pollUntil } from '../../../../base/runtime/time-limit.js'
 import type { StorageHost, StoredTable, TableStorage } from '../../../../state/sync/table-storage.js'
 import { attempt } from '../files/file-errors.js'
 import { contentOf, type FileSystem, namesIn, syncFolderNow, withFile } from '../files/file-system.js'
@@ -16,8 +17,10 @@ const USED_EVERY_MS = 60_000
 const UNUSED_AFTER_MS = 3 * USED_EVERY_MS
 /** A table that is opened late still gives the other hosts this long to open it too. */
 const AWAIT_MIN_MS = 1_000
+/** A disk that needs longer for the last syncs hangs. */
+const LAST_SYNCS_MS = 30_000
 
-interface TablesDeps extends Omit<TableOnDiskDeps, 'name' | 'files' | 'awaitUntilMs' | 'used'> {
+interface TablesDeps extends Omit<TableOnDiskDeps, 'name' | 'files' | 'awaitUntilMs' | 'used' | 'lastSyncs'> {
   /** The folder of `persist`. */
   readonly root: string
   readonly fs: FileSystem
@@ -30,6 +33,7 @@ export class Tables implements TableStorage {
   readonly #root: string
   /** The wait for other hosts overlaps with that of the sessions. */
   readonly #awaitUntilMs: number
+  readonly #lastSyncs = new Set<Promise<void>>()
   #timer: Timer | undefined
 
   constructor(deps: TablesDeps) {
@@ -51,7 +55,16 @@ export class Tables implements TableStorage {
         usedAtMs = clock.monotonic()
       })
     }
-    return new TableOnDisk({ ...this.#deps, name, files, awaitUntilMs, used }, host)
+    return new TableOnDisk({ ...this.#deps, name, files, awaitUntilMs, used, lastSyncs: this.#lastSyncs }, host)
+  }
+
+  async whenSynced(): Promise<void> {
+    const { clock, health } = this.#deps
+    await pollUntil(clock, () => this.#lastSyncs.size === 0, LAST_SYNCS_MS)
+    if (this.#lastSyncs.size === 0) return
+    health.warn(
+      `It has not synced the journals within ${LAST_SYNCS_MS / 1_000} s. A power loss can lose the last changes`,
+    )
   }
 
   warnIfStored(name: string): void {
