@@ -17,6 +17,7 @@ import { comparison } from './report/compare.js'
 import { pageOf } from './report/html.js'
 import { headOf, load, machine, type Report, type ReportPart, reportPart, textOf } from './report/report.js'
 import { scale } from './scale/scale.js'
+import { sick } from './sick/sick.js'
 import { start } from './start/start.js'
 import { shared } from './state/shared.js'
 import { tomcat } from './tomcat/tomcat.js'
@@ -37,6 +38,7 @@ const benches: readonly Bench[] = [
   scale,
   placement,
   shared,
+  sick,
   releases,
   codec,
   admin,

@@ -33,14 +33,15 @@ const PAGES = Array.from({ length: 50 }, (_, page): Action[] =>
   page === 1 ? ['logout', 'login'] : [page % 3 === 0 || page === 2 ? 'write' : 'read'],
 )
 
-class Browser {
+/** A visitor with a cookie jar, who knows what each page must show. */
+export class Browser {
   pages = 0
-  readonly #user: string
+  user: string
   readonly #cookies = new Map<string, { readonly pair: string; readonly expiresMs: number }>()
   #clicks = 0
 
   constructor(user: string, cookie?: string) {
-    this.#user = user
+    this.user = user
     if (cookie !== undefined) this.#keep(cookie)
   }
 
@@ -52,7 +53,7 @@ class Browser {
     for (const [name, { expiresMs }] of this.#cookies) if (expiresMs <= Date.now()) this.#cookies.delete(name)
     const cookie = Array.from(this.#cookies.values(), ({ pair }) => pair).join('; ')
     const headers = { cookie, ...(isBrowser && { 'sec-fetch-site': 'same-origin' }) }
-    const request = { host: '127.0.0.1', port, agent, path: `/${action}/${this.#user}`, headers }
+    const request = { host: '127.0.0.1', port, agent, path: `/${action}/${this.user}`, headers }
     const startMs = performance.now()
     const response = await new Promise<IncomingMessage>((resolve, reject) => get(request, resolve).on('error', reject))
     const body = await text(response)
@@ -60,7 +61,7 @@ class Browser {
     const lines = response.headers['set-cookie'] ?? []
     for (const line of lines) this.#keep(line)
     if (action !== 'read') this.#clicks = action === 'write' ? this.#clicks + 1 : 0
-    const expected = action === 'logout' ? ',,' : [this.#user, CART_SIZE, this.#clicks].join()
+    const expected = action === 'logout' ? ',,' : [this.user, CART_SIZE, this.#clicks].join()
     return { action, ms, cookieBytes: cookie.length + lines.join('').length, isRight: body === expected }
   }
 

@@ -88,6 +88,9 @@ export function faultsOf(comparison: Comparison, accepted: readonly Accepted[]):
   const faults = new Set<Result>(
     worseResults(comparison).filter(result => result !== 'cpuMs' && !reasonFor(comparison, result, accepted)),
   )
-  if (comparison.scenario.incident === 'none' && meanOf(comparison.current, 'warnings') > 0) faults.add('warnings')
+  const { incident, shapes } = comparison.scenario
+  // A member at its memory limit must warn.
+  if (incident === 'none' && !shapes.includes('full') && meanOf(comparison.current, 'warnings') > 0)
+    faults.add('warnings')
   return [...faults]
 }
