@@ -100,6 +100,25 @@ for (const removal of ['evicted', 'expired', 'deleted', 'deleted, set again and 
   })
 }
 
+for (const hasDeletes of [false, true]) {
+  test(`reads ${hasDeletes ? 'wait' : 'do not wait'} while copies are compared that have ${hasDeletes ? '' : 'no '}deletes`, async t => {
+    const group = new StateGroup({ seed: SEED, network, open: cacheOf })
+    const [a, b] = await group.inOrder('a', 'b')
+    for (let key = 0; key < 5_000; key++) a.map('keyv').set(String(key), key)
+    if (hasDeletes) await group.within(1_000, cacheOf(a).delete('0'))
+    await group.run(3_000)
+    const [ofA, ofB] = [entriesOf(a.map('keyv')), entriesOf(b.map('keyv'))]
+    ofA.table.drop(ofA.rowOf('7'), 'local')
+    let hasWaited = false
+    const isRepaired = (): boolean => {
+      hasWaited ||= ofB.hasMissedRemoval
+      return ofB.get('7') === undefined
+    }
+    await group.runUntil(isRepaired, { within: 30_000 })
+    t.is(hasWaited, hasDeletes)
+  })
+}
+
 const FAULTS: Record<string, (group: StateGroup) => unknown> = {
   'is killed': group => group.crash('c'),
   leaves: group => void group.node('c').leave(),
@@ -218,7 +237,12 @@ test('the report names a member that keeps the others waiting, and only while it
     (await group.within(5_000, AdminService.of(members[0]).report())).problems.map(text => text.replace(/:.*/, ''))
   await beBusy(group, 'c', 1, 200)
   t.deepEqual(await problems(), [])
-  await beBusy(group, 'c', 10, 200)
+  for (let second = 0; second < 20; second++) {
+    // Its own writes wait too, but it must not blame the others for that.
+    void cacheOf(members[2]).set('report', 1)
+    await group.run(0)
+    await beBusy(group, 'c', 1, 200)
+  }
   t.deepEqual(await problems(), ['c keeps a, b waiting'])
   await group.run(10_000)
   t.deepEqual(await problems(), [])
