@@ -187,6 +187,17 @@ export class RpcChannel<Request = unknown, Reply = unknown> {
     request: Request,
     options: Pick<RpcRequestOptions, 'timeoutMs' | 'signal'> = {},
   ): Promise<Reply> {
+    // A drain also waits between two owners.
+    const awaited = this.#application?.awaited
+    const period = awaited?.begin()
+    return await this.#callOwner(key, request, options).finally(() => awaited?.end(period as Period))
+  }
+
+  async #callOwner(
+    key: string,
+    request: Request,
+    options: Pick<RpcRequestOptions, 'timeoutMs' | 'signal'>,
+  ): Promise<Reply> {
     const { timeoutMs = TIMEOUT_MS, signal } = options
     pick(RULES, options)
     const { name } = this.#self
