@@ -105,6 +105,17 @@ test('persist: a process of this host that cannot read its folder does not make 
   t.is(await run(`console.log((await start(${shop})).keys()); crash()`, { days: 3 }), 'script')
 })
 
+test('persist: leave resolves although the last sync ends after the sockets are closed', async t => {
+  const program = `const { default: fs } = await import('node:fs')
+    const cluster = await start(${JSON.stringify(temporaryFolder())})
+    const { fsync } = fs
+    fs.fsync = (fd, done) => fsync(fd, error => setTimeout(done, 300, error))
+    await cluster.flags.setAcked('sale', true)
+    await cluster.leave()
+    console.log(cluster.state)`
+  t.is(await run(program), 'left')
+})
+
 // Only root can run a process as another user.
 if (process.geteuid?.() === 0) {
   test("persist: root keeps its files if it lacks the capability to open another user's", t => {

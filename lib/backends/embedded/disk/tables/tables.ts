@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import path from 'node:path'
 import type { Timer } from '../../../../base/runtime/runtime.js'
-import { pollUntil } from '../../../../base/runtime/time-limit.js'
+import { TimeLimit } from '../../../../base/runtime/time-limit.js'
 import type { StorageHost, StoredTable, TableStorage } from '../../../../state/sync/table-storage.js'
 import { attempt } from '../files/file-errors.js'
 import { contentOf, type FileSystem, namesIn, syncFolderNow, withFile } from '../files/file-system.js'
@@ -60,7 +60,13 @@ export class Tables implements TableStorage {
 
   async whenSynced(): Promise<void> {
     const { clock, health } = this.#deps
-    await pollUntil(clock, () => this.#lastSyncs.size === 0, LAST_SYNCS_MS)
+    let limit: TimeLimit | undefined
+    // It must not poll, because no timer keeps a member's process alive once its sockets are closed.
+    await Promise.race([
+      Promise.all(this.#lastSyncs),
+      new Promise<void>(late => (limit = new TimeLimit(clock, LAST_SYNCS_MS, late))),
+    ])
+    limit?.cancel()
     if (this.#lastSyncs.size === 0) return
     health.warn(
       `It has not synced the journals within ${LAST_SYNCS_MS / 1_000} s. A power loss can lose the last changes`,
