@@ -20,6 +20,8 @@ const TIMEOUT_MS = 3_000
 const SUSPECT_MS = 200
 /** After this time the owner counts as silent for one request. A channel that was asleep notices it up to half a second later. */
 const SILENT_MS = 1_200
+/** After a stall of this length, the requests that have waited through it are refused. After a shorter one, most are still wanted. */
+const ABANDONED_MS = 2_000
 /** How long a request waits for a member that has its copy, and is not ready yet. */
 const NEARLY_READY_MS = 200
 
@@ -176,8 +178,12 @@ export class ExactHits implements RequestListener {
   }
 
   #respond(to: Member, id: number, hits: readonly Hit[]): void {
-    // After a stall, another member may have counted these hits already. A late delete would even remove newer ones.
-    this.#reply(to, id, this.mayOwn && this.#deps.entries.fresh ? hits : [])
+    const { entries } = this.#deps
+    // The callers have given up or asked the next owner long ago. A late delete would even remove newer hits.
+    const isOld = !entries.fresh && entries.shared.readiness.stallMs >= ABANDONED_MS
+    if (isOld || !this.mayOwn) return this.#reply(to, id, [])
+    // Another member may have counted these keys while this one was paused.
+    void entries.afterWait(isFresh => this.#reply(to, id, isFresh && this.mayOwn ? hits : []))
   }
 
   /** Without hits, the reply is a refusal. It follows the rows, so a hit that is answered is on the asking member too. */
