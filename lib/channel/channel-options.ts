@@ -56,6 +56,8 @@ export interface ChannelOptions {
   readonly hasNoWeight?: boolean
   /** Whether none of `frequency`, `dropTime` and `ringAbove` was given, so that a calm group may send fewer heartbeats. @internal */
   readonly hasDefaultTiming?: boolean
+  /** Whether it is that of a CLI command, which starts without a network and reports what it finds. @internal */
+  readonly isCommand?: boolean
   /** Only members of one group see each other. */
   readonly group: string
   /** How members find each other and notice each other's end. */

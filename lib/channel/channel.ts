@@ -435,6 +435,11 @@ export class Channel extends Emitter<ChannelEvents> {
     return this.#hub.slowHosts
   }
 
+  /** The servers that other members have named, and that have not responded to this one yet. @internal */
+  get unmet(): readonly Member[] {
+    return this.#coordinator.unmet
+  }
+
   /** Set if this member has guessed the wrong address, or cannot announce it by multicast: a sentence without its name. @internal */
   get addressProblem(): string | undefined {
     return this.#coordinator.addressProblem
@@ -591,9 +596,10 @@ export class Channel extends Emitter<ChannelEvents> {
     this.#rpcs.beginLeaving()
     // A drain has waited for the calls as long as its caller allows.
     const awaitsReplies = (): boolean =>
-      this.#rpcs.awaited.size > 0 && !this.#rpcs.isDrained && clock.monotonic() < startMs + OWN_CALLS_MS
-    const isAnswered = (): boolean =>
-      directory.isAnnounced && !directory.isCalling(this.local.id) && replies.isEmpty && !awaitsReplies()
+      !this.#rpcs.isDrained &&
+      (directory.isCalling(this.local.id) ||
+        (this.#rpcs.awaited.size > 0 && clock.monotonic() < startMs + OWN_CALLS_MS))
+    const isAnswered = (): boolean => directory.isAnnounced && replies.isEmpty && !awaitsReplies()
     if (!this.#pubsubs.isEmpty || !isAnswered())
       await Promise.all([this.#pubsubs.flush(leftOf(FLUSH_MS)), pollUntil(clock, isAnswered, leftOf(FLUSH_MS))])
     if (this.#hasEnded()) return

@@ -7,7 +7,7 @@ import type { ChannelOptions } from './channel-options.js'
 import { isAddress, isLoopback, isWildcard, parseAddress } from './membership/address-text.js'
 import { outsideAddresses } from './membership/own-address.js'
 
-type Options = Pick<ChannelOptions, 'receiver' | 'membership'>
+type Options = Pick<ChannelOptions, 'receiver' | 'membership' | 'isCommand'>
 
 const NO_NETWORK =
   'This host has no network that leads to the listed members. Start the process again when the network is up ' +
@@ -22,7 +22,7 @@ const NO_NETWORK =
 export async function checkNetwork(runtime: Pick<Runtime, 'clock' | 'network'>, options: Options): Promise<void> {
   // A sandbox may forbid the list of addresses.
   const checked = isOffline(runtime, options).catch(() => false)
-  if (!isProduction()) void checked.then(isOff => isOff && warnOfNoNetwork())
+  if (!isProduction() || options.isCommand === true) void checked.then(isOff => isOff && warnOfNoNetwork())
   else if (await checked) throw new ListenError(NO_NETWORK)
 }
 

@@ -24,6 +24,8 @@ export interface Connection {
 const FIND_MS = 10_000
 /** Members that are found name the others. Nobody new for this long means that all are there. */
 const QUIET_MS = 500
+/** A busy member needs longer for its handshake. */
+const BUSY_MS = 3_000
 const HINT_MS = 4_000
 const POLL_MS = 50
 
@@ -82,7 +84,7 @@ async function membersFound(channel: Channel, clock: Clock): Promise<boolean> {
     const { length } = channel.hosts
     if (length !== known) changedMs = nowMs
     known = length
-    if (known > 0 && nowMs - changedMs >= QUIET_MS) return true
+    if (known > 0 && nowMs - changedMs >= (channel.unmet.length > 0 ? BUSY_MS : QUIET_MS)) return true
     if (known === 0 && nowMs >= FIND_MS) return false
   }
 }

@@ -20,7 +20,7 @@ import {
 import { modeOf, optionsFor, runtimeFor, warnOfMode } from './modes.js'
 import { warnOfFolder } from './persist-warnings.js'
 
-type Role = Pick<Member, 'isGuest' | 'isClient' | 'isSessionServer'>
+type Role = Pick<Member, 'isGuest' | 'isClient' | 'isSessionServer'> & { readonly isCommand?: boolean }
 
 interface Parts {
   readonly runtime: Runtime
@@ -62,7 +62,7 @@ export function createSessionServer(options: ClusterOptionsInput): Promise<Clust
 
 /** As {@link createChannel}, for the other commands. */
 export function createCommandChannel(options: ClusterOptionsInput): Channel {
-  return channelOf({ ...options, mode: 'member' }, { isGuest: true, isClient: true }).channel
+  return channelOf({ ...options, mode: 'member' }, { isGuest: true, isClient: true, isCommand: true }).channel
 }
 
 async function join(options: ClusterOptionsInput, role: Role): Promise<Cluster> {

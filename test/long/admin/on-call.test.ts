@@ -338,6 +338,19 @@ for (const [incident, [cause, problem]] of Object.entries(INCIDENTS)) {
   })
 }
 
+test('status has a row for a member that is blocked for 800 ms of each second', async t => {
+  const site = new Site(cluster => cluster.map('codes'))
+  await site.begin()
+  const command = startCommand(site, 'status')
+  for (let second = 0; second < 30 && command.code === undefined; second++) {
+    site.pause('c')
+    await site.run(800)
+    site.resume('c')
+    await site.run(200)
+  }
+  t.regex(command.out(), /^c +\S+ +ready/m)
+})
+
 test('a single member confirms a change, and members without the name need not', async t => {
   const site = new Site(cluster => (cluster.name === 'b' ? cluster.map('own') : undefined))
   const [, own] = await site.begin()

@@ -31,6 +31,18 @@ for (const target of ['a', 'b'] as const) {
   })
 }
 
+test('a timer that keeps calling the owner of a key prolongs the drain of the last member by 2 s', async t => {
+  const group = new StateGroup({ seed: SEED })
+  const [a] = await group.inOrder('a')
+  const { clock } = group.member('a').runtime
+  const rpc = a.channel.rpc('sleep', () => sleep(clock, 150))
+  const work = async (): Promise<void> => {
+    for (; a.state !== 'left'; await sleep(clock, 50)) rpc.callOwner('key', null).catch(() => {})
+  }
+  void work()
+  await t.notThrowsAsync(group.within(2_600, a.drain({ graceMs: 0 })))
+})
+
 test('a drain waits for a long handler, for a call that begins meanwhile, and briefly for the next calls', async t => {
   const { group, a, b, wait, call } = await sleepers()
   const results: string[] = []
