@@ -1,5 +1,7 @@
 // @ts-check
-import { part, visible } from './text.js'
+import { element, part, visible } from './text.js'
+
+const dialog = /** @type {HTMLDialogElement} */ (part('confirm'))
 
 /**
  * Calls the REST API. A failure rejects with a message for the user, and with the HTTP status as its cause.
@@ -17,23 +19,22 @@ export async function ask(path, body) {
 
 /** @param {unknown} error */
 export function messageOf(error) {
-  return error instanceof Error ? error.message : String(error)
+  return visible(error instanceof Error ? error.message : String(error))
 }
 
 /**
  * Shows a confirmation dialog, and calls `run` if the user agrees.
  *
- * @param {string} question
+ * @param {string | readonly (string | Node)[]} question
  * @param {string} yes
  * @param {() => Promise<unknown>} run
  */
 export async function act(question, yes, run) {
-  const dialog = /** @type {HTMLDialogElement} */ (part('confirm'))
   const closed = () => new Promise(resolve => dialog.addEventListener('close', resolve, { once: true }))
   // A refusal can arrive while another question is open. One click must not answer both.
   while (dialog.open) await closed()
-  part('confirm-text').textContent = visible(question)
-  part('confirm-yes').textContent = yes
+  part('confirm-text').replaceChildren(element('span', ...[question].flat()))
+  part('confirm-yes').textContent = visible(yes)
   dialog.returnValue = 'no'
   dialog.showModal()
   await closed()
@@ -43,7 +44,14 @@ export async function act(question, yes, run) {
     await run()
   } catch (error) {
     part('notice').textContent = messageOf(error)
+    part('notice').scrollIntoView({ block: 'nearest' })
   }
 }
 
-part('confirm-no').addEventListener('click', () => /** @type {HTMLDialogElement} */ (part('confirm')).close())
+/** Cancels an open question and removes the last failure, because both belong to the view that the user has left. */
+export function dismiss() {
+  dialog.close()
+  part('notice').textContent = ''
+}
+
+part('confirm-no').addEventListener('click', () => dialog.close())

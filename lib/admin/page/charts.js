@@ -49,7 +49,10 @@ export class Chart {
       this.#data,
       target,
     )
-    new ResizeObserver(() => this.#plot?.setSize({ width: target.clientWidth, height: 160 })).observe(target)
+    new ResizeObserver(() => {
+      // The target has no width while another view is shown.
+      if (target.clientWidth > 0) this.#plot?.setSize({ width: target.clientWidth, height: 160 })
+    }).observe(target)
     matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => this.#plot?.redraw())
   }
 

@@ -1,61 +1,129 @@
 // @ts-check
 import { act, ask, messageOf } from './actions.js'
-import { bytes, element, part, rowOf, span } from './text.js'
+import { bytes, element, isolated, part, rowOf, span, visible } from './text.js'
+import { addressOfKeys } from './views.js'
 
 /**
  * @typedef {import('../keys/key-admin.js').KeyList} KeyList
- * @typedef {import('../keys/key-requests.js').ListedKey} ListedKey
+ * @typedef {import('../keys/key-requests.js').ListedKey & Spelling} ListedKey
+ * @typedef {import('./views.js').KeysName} KeysName
+ */
+
+/**
+ * @typedef {object} Spelling
+ * @property {string} [exact] An unambiguous spelling for `get` and `delete`. Missing if `key` is one.
  */
 
 const KINDS = ['map', 'counters', 'presence']
+/** The REST API refuses a longer `match`. It counts code points. */
+const MATCH_LENGTH_MAX = 256
 
 const form = /** @type {HTMLFormElement} */ (part('find-keys'))
 const names = /** @type {HTMLSelectElement} */ (form.querySelector('select'))
 let mayDelete = false
+/** @type {readonly KeysName[]} */
+let reported = []
+/** @type {KeysName | undefined} The name of the last search. */
+let searched
 /** Numbers the searches, because a slow one must not replace the result of a later one. */
 let searches = 0
 
+/** @param {string} kind of shared state */
+export function hasKeys(kind) {
+  return KINDS.includes(kind)
+}
+
 /**
- * Shows the search if there is something to search, and the user may.
+ * A link that lists the keys of a name.
  *
- * @param {readonly { kind: string, name: string }[]} shared
- * @param {readonly string[]} permissions
+ * @param {string} kind
+ * @param {string} name
  */
-export function showKeyNames(shared, permissions) {
-  const withKeys = shared.filter(({ kind }) => KINDS.includes(kind))
+export function linkToKeys(kind, name) {
+  const link = element('a', name)
+  link.setAttribute('href', addressOfKeys({ kind, name }))
+  // An earlier search term would hide some of the keys.
+  link.addEventListener('click', () => form.reset())
+  return link
+}
+
+/** @param {import('./page.js').Report} report */
+export function updateKeys({ shared = [], realtime = [], permissions }) {
   mayDelete = permissions.includes('act')
-  part('keys').hidden = withKeys.length === 0 || !permissions.includes('keys')
-  const options = withKeys.map(({ kind, name }) => new Option(`${name} (${kind})`, `${kind} ${name}`))
+  reported = [...shared, ...realtime].filter(({ kind }) => hasKeys(kind))
+  showNames()
+}
+
+/**
+ * Lists the keys of the name in the address, or else repeats the last search.
+ *
+ * @param {KeysName | undefined} addressed
+ */
+export function openKeys(addressed) {
+  searched = addressed ?? searched
+  showNames()
+  selectSearched()
+  if (searched !== undefined) void find()
+}
+
+function showNames() {
+  // The searched name stays even if no member has it, so that a search never moves to another name unnoticed.
+  const all = searched === undefined ? reported : [...reported, searched]
+  const labels = new Map(all.map(({ kind, name }) => [`${kind} ${name}`, visible(`${name} (${kind})`)]))
+  form.hidden = labels.size === 0
+  part('no-names').hidden = labels.size > 0
   // Replacing the options would close the open list.
-  if (options.map(({ value }) => value).join() === [...names.options].map(({ value }) => value).join()) return
-  const chosen = names.value
-  names.replaceChildren(...options)
-  if (options.some(({ value }) => value === chosen)) names.value = chosen
+  if ([...labels.keys()].join() === [...names.options].map(({ value }) => value).join()) return
+  names.replaceChildren(...Array.from(labels, ([value, label]) => new Option(label, value)))
+  selectSearched()
+}
+
+function selectSearched() {
+  if (searched !== undefined) names.value = `${searched.kind} ${searched.name}`
+}
+
+/**
+ * A term without wildcards finds the keys that contain it.
+ *
+ * @param {string} term
+ */
+function patternOf(term) {
+  if (term === '') return '*'
+  return /[*?]/.test(term) ? term : `*${term.replaceAll('\\', '\\\\')}*`
 }
 
 async function find() {
   const fields = new FormData(form)
-  const [kind, name] = names.value.split(' ')
+  const [kind = '', name = ''] = names.value.split(' ')
+  const match = patternOf(String(fields.get('match')))
   const search = ++searches
-  say('Searching …')
+  searched = { kind, name }
+  // Each arrow key in the list of names is a search, so a search adds no history entry.
+  history.replaceState(null, '', addressOfKeys(searched))
   part('keys-table').hidden = true
+  if ([...match].length > MATCH_LENGTH_MAX) return say('The search term is too long. Search for a part of it', true)
+  say('Searching …')
   try {
-    const list = await ask('api/find-keys', {
-      kind,
-      name,
-      match: fields.get('match') || '*',
-      largest: fields.has('largest'),
-    })
+    const list = await ask('api/find-keys', { kind, name, match, largest: fields.has('largest') })
     if (search === searches) showKeys(list)
   } catch (error) {
     if (search === searches) say(messageOf(error), true)
   }
 }
 
+/**
+ * What identifies a key. Two keys can look the same.
+ *
+ * @param {ListedKey} listed
+ */
+function spellingOf({ key, exact }) {
+  return exact ?? key
+}
+
 /** @param {KeyList} list */
 function showKeys(list) {
   const { kind, keys, more } = list
-  const { size } = new Set(keys.map(({ key }) => key))
+  const { size } = new Set(keys.map(spellingOf))
   say(`${size === 1 ? 'One key' : `${size || 'No'} keys`}${more ? '. There are more' : ''}`)
   const title = kind === 'map' ? 'Size' : kind === 'counters' ? 'Count' : 'Entries'
   part('keys-size').textContent = title
@@ -68,19 +136,23 @@ function showKeys(list) {
  * @param {ListedKey} listed
  * @param {string} sizeTitle
  */
-function keyRow({ kind, name }, { key, bytes: size, count, ttlMs }, sizeTitle) {
+function keyRow({ kind, name }, listed, sizeTitle) {
+  const { key, bytes: size, count, ttlMs } = listed
+  const exact = spellingOf(listed)
   const value = element('div')
   if (kind !== 'counters')
-    value.append(button('Show', `Show the value of ${key}`, () => showValue(value, { kind, name, key })))
+    value.append(button('Show', `Show the value of ${key}`, () => showValue(value, { kind, name, key: exact })))
   const row = rowOf(key, {
     [sizeTitle]: size === undefined ? (count?.toLocaleString() ?? 'blocked') : bytes(size),
     'Time left': ttlMs === undefined ? '–' : span(ttlMs / 1_000),
     Value: kind === 'counters' ? '' : value,
   })
-  row.dataset.key = key
+  row.dataset.key = exact
   if (!mayDelete || kind === 'presence') return row
   const remove = button('Delete', `Delete ${key}`, () =>
-    act(`Delete the key ${key} of ${name} on all members?`, 'Delete key', () => deleteKey(kind, name, key)),
+    act(['Delete the key ', isolated(key), ` of ${name} on all members?`], 'Delete key', () =>
+      deleteKey(kind, name, exact),
+    ),
   )
   remove.className = 'danger'
   row.append(element('td', remove))
@@ -95,11 +167,12 @@ async function showValue(place, request) {
   try {
     /** @type {import('../keys/key-admin.js').KeyItems} */
     const { items } = await ask('api/read-key', request)
-    const texts = items.map(({ member, value }) => {
-      const text = typeof value === 'string' ? value : JSON.stringify(value, undefined, 2)
-      return member === undefined ? text : `${member}: ${text}`
-    })
-    const shown = element('pre', texts.join('\n'))
+    const shown = element('pre')
+    for (const [at, { member, value }] of items.entries()) {
+      if (at > 0) shown.append('\n')
+      if (member !== undefined) shown.append(visible(`${member}: `))
+      shown.append(typeof value === 'string' ? isolated(value) : jsonOf(value))
+    }
     // A long value scrolls, also with the keyboard.
     shown.tabIndex = 0
     place.replaceChildren(shown)
@@ -110,16 +183,30 @@ async function showValue(place, request) {
 }
 
 /**
+ * Isolates the strings in JSON, because a right-to-left name and its value would change places.
+ *
+ * @param {unknown} value
+ */
+function jsonOf(value) {
+  const json = element('span')
+  for (const piece of (JSON.stringify(value, undefined, 2) ?? '').split(/("[^"\\]*(?:\\.[^"\\]*)*")/)) {
+    json.append(/\P{ASCII}/u.test(piece) ? isolated(piece) : piece)
+  }
+  return json
+}
+
+/**
  * @param {string} kind
  * @param {string} name
- * @param {string} key
+ * @param {string} key its exact spelling
  */
 async function deleteKey(kind, name, key) {
+  const rows = [...part('keys-rows').querySelectorAll('tr')]
   try {
     /** @type {import('../keys/key-admin.js').KeyChange} */
     const { confirmed, problems } = await ask('api/delete-keys', { kind, name, keys: [key] })
     // Counters have a row for each window.
-    for (const row of part('keys-rows').querySelectorAll('tr')) if (row.dataset.key === key) row.remove()
+    for (const row of rows) if (row.dataset.key === key) row.remove()
     part('keys-table').hidden = part('keys-rows').childElementCount === 0
     say(confirmed ? 'The key is deleted on all members' : `The key is deleted, but ${problems.join('; ')}`, !confirmed)
   } catch (error) {
@@ -134,14 +221,14 @@ async function deleteKey(kind, name, key) {
  */
 function button(text, label, clicked) {
   const made = element('button', text)
-  made.setAttribute('aria-label', label)
+  made.setAttribute('aria-label', visible(label))
   made.addEventListener('click', clicked)
   return made
 }
 
 /** @param {string} text */
 function say(text, isProblem = false) {
-  part('keys-found').textContent = text
+  part('keys-found').textContent = visible(text)
   part('keys-found').classList.toggle('problem', isProblem)
 }
 
@@ -149,3 +236,4 @@ form.addEventListener('submit', event => {
   event.preventDefault()
   void find()
 })
+names.addEventListener('change', () => void find())

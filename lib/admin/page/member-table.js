@@ -1,5 +1,5 @@
 // @ts-check
-import { element, part } from './text.js'
+import { element, part, visible } from './text.js'
 
 /** @typedef {import('../report.js').MemberReport} MemberReport */
 
@@ -37,7 +37,7 @@ export class MemberTable {
       const texts = this.#textsOf(member)
       for (const [at] of this.#labels.entries()) {
         const cell = /** @type {HTMLTableCellElement} */ (row.cells[at + 1])
-        cell.textContent = texts[at] ?? ''
+        cell.textContent = visible(texts[at] ?? '')
         // A member that has not responded has only one text, which takes the room of the missing figures.
         cell.hidden = at >= texts.length
         cell.colSpan = at === texts.length - 1 ? this.#labels.length - at : 1

@@ -1,5 +1,11 @@
 // @ts-check
 
+/** Control characters except tabs and line ends, and the bidi embeddings, overrides and isolates. */
+const CONTROLS = /(?![\t\n]|\r\n)[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu
+/** These are normal in right-to-left text, and can reorder no more than its letters do. */
+const DIRECTION_MARKS = /[\u061c\u200e\u200f]/g
+const RIGHT_TO_LEFT_LETTER = /(?=\p{L})[\p{sc=Arabic}\p{sc=Hebrew}\p{sc=Syriac}\p{sc=Thaana}\p{sc=Nko}\p{sc=Adlam}]/u
+
 /**
  * An element with this content. Texts are never read as HTML.
  *
@@ -13,12 +19,23 @@ export function element(tag, ...content) {
 }
 
 /**
- * Replaces direction marks, with which a user's name could reverse the text around it.
+ * Replaces control characters, and those with which a user's name could reverse the text around it. Joiners stay, because Persian,
+ * Hindi and emoji need them.
  *
  * @param {string} text
  */
 export function visible(text) {
-  return text.replace(/\p{Bidi_Control}/gu, '\ufffd')
+  const safe = text.replace(CONTROLS, '\ufffd')
+  return RIGHT_TO_LEFT_LETTER.test(text) ? safe : safe.replace(DIRECTION_MARKS, '\ufffd')
+}
+
+/**
+ * A user's text for use in a sentence. Its direction does not affect the words around it.
+ *
+ * @param {string} text
+ */
+export function isolated(text) {
+  return element('bdi', text)
 }
 
 /**
@@ -79,7 +96,7 @@ export function span(seconds) {
 /**
  * A row of a table. On a narrow screen, each cell shows its label.
  *
- * @param {string} title
+ * @param {string | Node} title
  * @param {Record<string, string | Node>} cells by their labels
  */
 export function rowOf(title, cells) {
@@ -92,4 +109,14 @@ export function rowOf(title, cells) {
     row.append(cell)
   }
   return row
+}
+
+/**
+ * Says which members have something.
+ *
+ * @param {readonly string[]} members
+ * @param {number} memberCount in the whole cluster
+ */
+export function placesOf(members, memberCount) {
+  return members.length === memberCount && memberCount > 1 ? 'all members' : members.join(', ')
 }
