@@ -22,6 +22,8 @@ const program = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'goo
 /** The timeout for each step in the browser. It is far more than a busy machine needs. */
 const PATIENCE_MS = 90_000
 
+const ALL: AdminPermission[] = ['read', 'attributes', 'keys', 'act']
+
 let browser: Browser | undefined
 test.before(async () => {
   if (program !== undefined) browser = await chromium.launch({ executablePath: program, args: ARGS })
@@ -41,6 +43,14 @@ interface Opened {
   readonly page: Page
   /** Errors of the page, and requests to other hosts. */
   readonly faults: string[]
+  readonly url: string
+}
+
+interface OpenOptions extends BrowserContextOptions {
+  readonly drain?: () => Promise<unknown>
+  readonly may?: AdminPermission[]
+  /** Where the handler is mounted. */
+  readonly mountPath?: string
 }
 
 /** Opens the dashboard of a member. */
@@ -48,15 +58,15 @@ async function open(
   t: ExecutionContext,
   browser: Browser,
   cluster: Cluster,
-  options: BrowserContextOptions & { readonly drain?: () => Promise<unknown>; readonly may?: AdminPermission[] } = {},
+  options: OpenOptions = {},
 ): Promise<Opened> {
-  const { drain = async () => {}, may = ['read', 'attributes', 'act'], ...context } = options
-  const handler = adminHandler(cluster, { authorize: () => may, drain })
+  const { drain = async () => {}, may = ['read', 'attributes', 'act'], mountPath = '', ...context } = options
+  const handler = adminHandler(cluster, { authorize: () => may, drain, path: mountPath })
   const server = createServer(handler).listen(0, '127.0.0.1')
   await new Promise(resolve => server.once('listening', resolve))
   t.teardown(() => server.closeAllConnections())
   t.teardown(() => server.close())
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${mountPath}/`
   const page = await (await browser.newContext(context)).newPage()
   t.teardown(() => page.context().close())
   page.setDefaultTimeout(PATIENCE_MS)
@@ -71,7 +81,54 @@ async function open(
   await page.goto(url)
   // Whether all is well depends on how busy this machine is.
   await page.getByRole('row', { name: `${cluster.name} 127.0.0.1` }).waitFor()
-  return { page, faults }
+  return { page, faults, url }
+}
+
+/** Waits until a view is shown. */
+async function shown(page: Page, view: string): Promise<void> {
+  await page.getByRole('heading', { name: view, exact: true, level: 2 }).waitFor()
+}
+
+async function goTo(page: Page, view: string): Promise<void> {
+  await page.getByRole('navigation').getByRole('link', { name: view }).click()
+  await shown(page, view)
+}
+
+/** Loads an address anew, as from a bookmark. */
+async function load(page: Page, address: string): Promise<void> {
+  await page.goto('about:blank')
+  await page.goto(address)
+}
+
+function focusedText(page: Page): Promise<string> {
+  return page.evaluate('document.activeElement.textContent')
+}
+
+/** Presses Tab until the focus is on the element with this text. */
+async function tabTo(page: Page, text: string, key = 'Tab'): Promise<void> {
+  for (let presses = 0; presses < 20; presses++) {
+    await page.keyboard.press(key)
+    if ((await focusedText(page)) === text) return
+  }
+  throw new Error(`${key} does not reach ${text}`)
+}
+
+/** Searches for keys, and returns the pattern that the page sent and the keys that it shows. */
+async function searchKeys(page: Page, term: string): Promise<[match: string, ...keys: string[]]> {
+  await page.getByLabel('Part of a key').fill(term)
+  const [request] = await Promise.all([page.waitForRequest('**/api/find-keys'), page.keyboard.press('Enter')])
+  await page.getByText(/^(One key|\w+ keys)$/).waitFor()
+  return [request.postDataJSON().match, ...(await page.getByRole('rowheader').allTextContents()).sort()]
+}
+
+/** Changes all further reports. */
+async function changeReports(page: Page, url: string, change: object): Promise<void> {
+  const report = (await (await fetch(`${url}api/report`)).json()) as object
+  await page.route('**/api/report', route => route.fulfill({ json: { ...report, ...change } }))
+}
+
+function violationsOf(page: Page): Promise<unknown> {
+  return page.evaluate('axe.run().then(({ violations }) => violations.map(({ id, nodes }) => [id, nodes[0].html]))')
 }
 
 inBrowser(
@@ -91,7 +148,9 @@ inBrowser(
     t.is(await page.locator('canvas').count(), 2)
     b.channel.destroy()
     await page.getByText('b is missing').waitFor()
+    await goTo(page, 'Events')
     await page.getByText('b stopped responding').waitFor()
+    await goTo(page, 'Sessions')
     await page.getByRole('button', { name: 'Find' }).click()
     await page.getByText('The list may be incomplete: b is missing').waitFor()
     t.deepEqual(faults, [])
@@ -149,6 +208,9 @@ inBrowser('a drain, a session search and a logout work by keyboard alone', async
   await press('Drain anyway')
   await until(() => drained === 1)
 
+  await tabTo(page, 'Sessions', 'Shift+Tab')
+  await keyboard.press('Enter')
+  await shown(page, 'Sessions')
   await page.getByLabel('User').focus()
   await keyboard.type('ada')
   await page.getByLabel('Show attribute values').focus()
@@ -197,20 +259,30 @@ for (const colorScheme of ['light', 'dark'] as const) {
       const user = 'W'.repeat(256)
       await AdminService.of(a).endUser('M'.repeat(256))
       void a.users.login(a.sessions.create({ attributes: [['c'.repeat(200), 'x'.repeat(300)]] }), user)
-      const { page } = await open(t, browser, a, { colorScheme })
+      a.map('N'.repeat(64)).set('K'.repeat(300), 1)
+      const { page } = await open(t, browser, a, { colorScheme, may: ALL })
+      await goTo(page, 'Sessions')
       await page.getByLabel('User').fill(user)
       await page.getByLabel('Show attribute values').check()
       await page.getByRole('button', { name: 'Find' }).click()
       await page.getByText('One session').waitFor()
       await page.evaluate(AXE)
-      for (const width of [1_280, 320]) {
-        await page.setViewportSize({ width, height: 800 })
-        // The charts follow the new width a moment later. If the page still scrolls sideways then, this fails.
-        await until(() => page.evaluate<boolean>('document.documentElement.scrollWidth <= innerWidth'))
-        const violations = await page.evaluate(
-          'axe.run().then(({ violations }) => violations.map(({ id, nodes }) => [id, nodes[0].html]))',
-        )
-        t.deepEqual(violations, [], String(width))
+      await goTo(page, 'Keys')
+      await page.getByRole('button', { name: 'Search' }).click()
+      for (const [view, content] of [
+        ['Keys', 'One key'],
+        ['Overview', 'Memory limits'],
+        ['Sessions', 'One session'],
+        ['Events', 'MMMM'],
+      ] as const) {
+        await goTo(page, view)
+        await page.getByText(content).waitFor()
+        for (const width of [1_280, 375, 320]) {
+          await page.setViewportSize({ width, height: 800 })
+          // The charts follow the new width a moment later. If the page still scrolls sideways then, this fails.
+          await until(() => page.evaluate<boolean>('document.documentElement.scrollWidth <= innerWidth'))
+          t.deepEqual(await violationsOf(page), [], `${view} ${width}`)
+        }
       }
     },
   )
@@ -229,13 +301,15 @@ inBrowser('with the permission, keys can be searched, read and deleted, and they
     .getByRole('row', { name: /^sessions .* of .* \d+ %/ })
     .first()
     .waitFor()
-  t.false(await before.page.getByRole('heading', { name: 'Find keys' }).isVisible())
+  t.false(await before.page.getByRole('link', { name: 'Keys' }).isVisible())
   const reader = await open(t, browser, a, { may: ['read', 'keys'] })
+  await goTo(reader.page, 'Keys')
   await reader.page.getByLabel('Name').selectOption('login (counters)')
   await reader.page.getByRole('button', { name: 'Search' }).click()
   await reader.page.getByRole('row', { name: 'ann 6 23 h' }).waitFor()
   t.is(await reader.page.getByRole('button', { name: /^Delete/ }).count(), 0)
   const { page, faults } = await open(t, browser, a, { may: ['read', 'keys', 'act'], bypassCSP: true })
+  await goTo(page, 'Keys')
   await page.getByRole('button', { name: 'Search' }).click()
   await page.getByRole('button', { name: `Show the value of ${markup}` }).click()
   await page.getByRole('button', { name: 'Show the value of xxx' }).click()
@@ -253,4 +327,269 @@ inBrowser('with the permission, keys can be searched, read and deleted, and they
   await page.getByText('The key is deleted on all members').waitFor()
   t.deepEqual([copy.has(markup), copy.size], [false, 1])
   t.deepEqual([...faults, ...reader.faults], [])
+})
+
+inBrowser('each view has an address, and back, forward and reload work under a mount path', async (t, browser) => {
+  const a = await loopbackGroup(t)('a')
+  a.map('first').set('other', 1)
+  a.map('shop:prices').set('tea', 1)
+  const { page, faults, url } = await open(t, browser, a, { may: ALL, mountPath: '/ops/admin' })
+  const expect = async (view: string, fragment: string): Promise<void> => {
+    await shown(page, view)
+    await page.getByRole('heading', { name: /^Cluster test/ }).waitFor()
+    t.is(page.url(), url + fragment)
+    t.deepEqual(await page.locator('[aria-current=page]').allTextContents(), [view])
+    t.regex(await page.title(), new RegExp(`^(\\(\\d+\\) )?${view === 'Overview' ? '' : `${view} – `}Cluster test-`))
+    t.is(await page.locator('[id$=-view]:visible').getAttribute('id'), `${view.toLowerCase()}-view`)
+    t.true(await page.locator('#verdict').isVisible())
+  }
+  const steps = [
+    ['Overview', ''],
+    ['Sessions', '#/sessions'],
+    ['Keys', '#/keys'],
+    ['Events', '#/events'],
+    ['Overview', '#/'],
+  ] as const
+  for (const [view, fragment] of steps.slice(1)) {
+    await goTo(page, view)
+    await expect(view, fragment)
+    t.is(await page.evaluate('document.activeElement.id'), 'view-title')
+  }
+  for (const [view, fragment] of steps.slice(0, -1).reverse()) {
+    await page.goBack()
+    await expect(view, fragment)
+    t.is(await page.evaluate('document.activeElement.id'), 'view-title')
+  }
+  for (const [view, fragment] of steps.slice(1)) {
+    await page.goForward()
+    await expect(view, fragment)
+    await page.reload()
+    await expect(view, fragment)
+  }
+  for (const fragment of ['#/nothing', '#/constructor', '#/keys/map/%E0%A4', '#/keys/leader/jobs']) {
+    await load(page, url + fragment)
+    await expect('Overview', fragment)
+  }
+  await load(page, `${url}#/keys/map/shop:prices`)
+  await page.getByRole('rowheader', { name: 'tea' }).waitFor()
+  await page.getByLabel('Name').selectOption('first (map)')
+  await page.getByRole('rowheader', { name: 'other' }).waitFor()
+  await expect('Keys', '#/keys/map/first')
+  // The charts were made while the overview was hidden.
+  await goTo(page, 'Overview')
+  await until(() => page.evaluate<boolean>('document.querySelector("canvas").clientWidth > 300'))
+  t.deepEqual(faults, [])
+  await load(page, `${url}#/keys/map/gone`)
+  await page.getByText('No member has opened map "gone"').waitFor()
+})
+
+inBrowser('a name leads to its keys by keyboard alone, and no secret enters the address', async (t, browser) => {
+  const a = await loopbackGroup(t)('a')
+  a.leader('jobs')
+  a.map('a-first')
+  for (const key of ['my-secret-code', 'other']) a.map('codes').set(key, 1)
+  const session = a.sessions.create()
+  void a.users.login(session, 'ada')
+  const { page, faults, url } = await open(t, browser, a, { may: ALL })
+  const { keyboard } = page
+  const addresses = new Set<string>()
+  page.on('framenavigated', frame => addresses.add(frame.url().slice(url.length)))
+  t.is(await page.getByRole('link', { name: 'jobs' }).count(), 0)
+  await tabTo(page, 'codes')
+  a.map('codes').set('third', 1)
+  a.map('added')
+  await page.getByRole('row', { name: /^codes map 3 keys/ }).waitFor()
+  await page.getByRole('link', { name: 'added' }).waitFor()
+  t.is(await focusedText(page), 'codes', 'a refresh keeps the focus')
+  await keyboard.press('Enter')
+  await page.getByText('3 keys', { exact: true }).waitFor()
+  await keyboard.press('Tab')
+  await keyboard.press('Tab')
+  await keyboard.type('secret\n')
+  await page.getByText('One key').waitFor()
+  await tabTo(page, 'Delete')
+  await keyboard.press('Enter')
+  await page.getByRole('dialog').waitFor()
+  t.is(await page.evaluate('history.state'), null)
+  await page.goBack()
+  await shown(page, 'Overview')
+  t.false(await page.getByRole('dialog').isVisible(), 'leaving a view cancels its question')
+  t.is(await focusedText(page), 'codes')
+  await page.goForward()
+  await page.getByText('One key').waitFor()
+  await page.goBack()
+  await shown(page, 'Overview')
+  await keyboard.press('Enter')
+  await page.getByText('3 keys', { exact: true }).waitFor()
+
+  await tabTo(page, 'Sessions', 'Shift+Tab')
+  await keyboard.press('Enter')
+  await shown(page, 'Sessions')
+  await keyboard.press('Tab')
+  await keyboard.type('ada')
+  await keyboard.press('Tab')
+  await keyboard.type(`${session.id}\n`)
+  await page.getByText('One session').waitFor()
+  t.deepEqual([...addresses].sort(), ['', '#/keys/map/codes', '#/sessions'])
+  t.is(await page.evaluate('history.state'), null)
+  await page.reload()
+  t.is(await page.getByLabel('User').inputValue(), '')
+  t.deepEqual(faults, [])
+})
+
+inBrowser('without the permission, keys are not offered, and their address says why', async (t, browser) => {
+  const a = await loopbackGroup(t)('a')
+  a.map('codes').set('secret', 1)
+  const may: AdminPermission[] = ['read']
+  const { page, faults, url } = await open(t, browser, a, { may })
+  await page.getByRole('row', { name: /^codes map/ }).waitFor()
+  t.deepEqual(await page.getByRole('link').allTextContents(), ['Overview', 'Sessions', 'Events'])
+  await load(page, `${url}#/keys/map/codes`)
+  await page.getByText('This view needs the permission keys').waitFor()
+  t.false(await page.getByRole('button', { name: 'Search' }).isVisible())
+  await page.evaluate(AXE)
+  t.deepEqual(await violationsOf(page), [])
+  may.push('keys')
+  await page.getByRole('rowheader', { name: 'secret' }).waitFor()
+  may.pop()
+  await page.getByText('This view needs the permission keys').waitFor()
+  t.false(await page.getByText('secret').isVisible())
+  t.deepEqual(faults, [])
+})
+
+inBrowser('events are loaded only while their view is shown', async (t, browser) => {
+  const { page } = await open(t, browser, await loopbackGroup(t)('a'))
+  let requests = 0
+  page.on('request', request => {
+    if (request.url().includes('api/events')) requests++
+  })
+  for (let n = 0; n < 2; n++) await page.waitForResponse('**/api/report')
+  t.is(requests, 0)
+  await goTo(page, 'Events')
+  await until(() => requests >= 2)
+  await page.route('**/api/events?*', route => route.fulfill({ status: 503, json: { error: 'Busy' } }))
+  await page.getByText('The events cannot be loaded: Busy').waitFor()
+})
+
+inBrowser('on a phone with many problems, the verdict and the searches fit in the first screen', async (t, browser) => {
+  const a = await loopbackGroup(t)('a')
+  for (let n = 0; n < 50; n++) a.map('prices').set(`key ${n}`, n)
+  const viewport = { width: 375, height: 667 }
+  const { page, faults, url } = await open(t, browser, a, { may: ALL, viewport })
+  const problems = Array.from({ length: 30 }, (_, n) => `web-${n} is missing, and has been for a long time now`)
+  await changeReports(page, url, { problems })
+  const verdict = page.getByRole('region', { name: 'There are 30 problems' })
+  await verdict.waitFor()
+  await page.evaluate(AXE)
+  for (const [view, submit] of [['Overview'], ['Events'], ['Sessions', 'Find'], ['Keys', 'Search']] as const) {
+    await goTo(page, view)
+    t.regex(await page.title(), /^\(30\) /)
+    t.true((await verdict.boundingBox())!.height < 120, view)
+    t.true(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), view)
+    t.deepEqual(await violationsOf(page), [], view)
+    if (submit === undefined) continue
+    const { y, height } = (await page.getByRole('button', { name: submit }).boundingBox())!
+    t.is(await page.evaluate('scrollY'), 0)
+    t.true(y + height <= viewport.height, `${view} ${y}`)
+  }
+  await page.getByRole('button', { name: 'Search' }).click()
+  await page.getByText('50 keys', { exact: true }).waitFor()
+  await page.evaluate('scrollTo(0, 2000)')
+  t.is((await verdict.boundingBox())!.y, 0, 'the verdict stays in the window')
+  await page.getByRole('button', { name: 'Show all' }).press('Enter')
+  t.true(await page.evaluate('problems.scrollHeight === problems.clientHeight'))
+  await page.getByRole('button', { name: 'Show less' }).press('Enter')
+  t.true((await verdict.boundingBox())!.height < 120)
+  await changeReports(page, url, { problems: ['b is missing'] })
+  await page.getByRole('heading', { name: 'There is a problem' }).waitFor()
+  t.false(await page.getByRole('button', { name: 'Show all' }).isVisible())
+  t.deepEqual(faults, [])
+})
+
+inBrowser('a term without wildcards finds substrings, and a pattern is sent as it is', async (t, browser) => {
+  const a = await loopbackGroup(t)('a')
+  const [long, emoji] = ['x'.repeat(254), '🍵'.repeat(254)]
+  for (const key of ['ann', 'joanna', 'C:\\dir\\', 'a*b', long, emoji]) a.map('names').set(key, 1)
+  const { page, faults } = await open(t, browser, a, { may: ALL })
+  await goTo(page, 'Keys')
+  t.deepEqual(await searchKeys(page, 'ann'), ['*ann*', 'ann', 'joanna'])
+  t.deepEqual(await searchKeys(page, 'ann*'), ['ann*', 'ann'])
+  t.deepEqual(await searchKeys(page, 'a?n'), ['a?n', 'ann'])
+  t.deepEqual(await searchKeys(page, 'a\\*b'), ['a\\*b', 'a*b'])
+  t.deepEqual(await searchKeys(page, '\\dir\\'), ['*\\\\dir\\\\*', 'C:\\dir\\'])
+  t.deepEqual(await searchKeys(page, 'nobody'), ['*nobody*'])
+  for (const term of [long, emoji]) t.deepEqual(await searchKeys(page, term), [`*${term}*`, term])
+  for (const term of [`${long}x`, '\\'.repeat(128), `${long}***`]) {
+    t.is((await searchKeys(page, ''))[0], '*')
+    await page.getByLabel('Part of a key').fill(term)
+    await page.keyboard.press('Enter')
+    await page.getByText('The search term is too long').waitFor()
+    t.is(await page.getByRole('rowheader').count(), 0)
+  }
+  t.deepEqual(faults, [])
+})
+
+inBrowser('keys that look the same are read and deleted by their exact spelling', async (t, browser) => {
+  const a = await loopbackGroup(t)('a')
+  const map = a.map('codes')
+  map.set('ann', 'the plain one')
+  map.set('login:ann', 'the prefixed one')
+  const { page, faults } = await open(t, browser, a, { may: ALL })
+  const keys = [
+    { key: 'ann', bytes: 1 },
+    { key: 'ann', exact: 'login:ann', bytes: 1 },
+  ]
+  const json = { kind: 'map', name: 'codes', keys, more: false }
+  await page.route('**/api/find-keys', route => route.fulfill({ json }))
+  await page.getByRole('link', { name: 'codes' }).click()
+  await page.getByText('2 keys', { exact: true }).waitFor()
+  t.deepEqual(await page.getByRole('rowheader').allTextContents(), ['ann', 'ann'])
+  await page.getByRole('button', { name: 'Show the value of ann' }).last().click()
+  await page.getByText('the prefixed one').waitFor()
+  await page.getByRole('button', { name: 'Delete ann' }).last().click()
+  await page.getByRole('button', { name: 'Delete key' }).click()
+  await page.getByText('The key is deleted on all members').waitFor()
+  t.deepEqual([map.has('ann'), map.has('login:ann')], [true, false])
+  await page.getByRole('button', { name: 'Show the value of ann' }).click()
+  await page.getByText('the plain one').waitFor()
+  t.deepEqual(faults, [])
+})
+
+inBrowser('text in any script stays as it is, and control characters are replaced', async (t, browser) => {
+  const a = await loopbackGroup(t)('a')
+  const hebrew = 'שלום!'
+  const readable = ['می\u200cخواهم', 'क्\u200dष हिन्दी', '👩\u200d💻❤\ufe0f', '日本語\u3000キー', hebrew, 'שלום\u200f 1']
+  const harmful = ['\u202e', '\u202b', '\u2067', '\u2069', '\u2029', '\u200f', '\u001b', '\u0085', '\r']
+  for (const text of readable) a.map('texts').set(text, `${text}\r\n\tend`)
+  for (const [at, character] of harmful.entries()) a.map('controls').set(`${at}${character}x`, 1)
+  a.map('controls').set('שלום\u202ex', 1)
+  a.map('texts').set('json', { שם: 'דן' })
+  const { page, faults } = await open(t, browser, a, { may: ALL })
+  await page.getByRole('link', { name: 'texts' }).click()
+  for (const text of readable) {
+    t.true((await searchKeys(page, text)).includes(text), text)
+    await page.getByRole('button', { name: 'Show the value' }).click()
+    t.is(await page.locator('pre').textContent(), `${text}\r\n\tend`)
+  }
+  await searchKeys(page, hebrew)
+  await page.getByRole('button', { name: 'Delete' }).click()
+  for (const selector of ['#keys-rows th', '#confirm-text bdi']) {
+    const [first, last] = await page.evaluate<[number, number]>(`[0, ${hebrew.length - 1}].map(at => {
+      const range = new Range()
+      const text = document.querySelector('${selector}').firstChild
+      range.setStart(text, at)
+      range.setEnd(text, at + 1)
+      return range.getBoundingClientRect().x
+    })`)
+    t.true(last < first, `${selector}: right-to-left text ends on the left`)
+  }
+  await page.keyboard.press('Escape')
+  await searchKeys(page, 'json')
+  await page.getByRole('button', { name: 'Show the value' }).click()
+  const [name, value] = [await page.getByText('"שם"').boundingBox(), await page.getByText('"דן"').boundingBox()]
+  t.true(name!.x < value!.x, 'in JSON, a name stays before its value')
+  await page.getByLabel('Name').selectOption('controls (map)')
+  t.deepEqual(await searchKeys(page, 'x'), ['*x*', ...harmful.map((_, at) => `${at}\ufffdx`), 'שלום\ufffdx'])
+  t.is(await page.getByRole('button', { name: 'Delete 0\ufffdx' }).count(), 1)
+  t.deepEqual(faults, [])
 })
