@@ -1,8 +1,11 @@
 import test from 'ava'
+import sinon from 'sinon'
 import type { Cluster } from '../../../lib/index.js'
+import { CountUnavailableError } from '../../../lib/state/counters.js'
 import { ThrottlerStorageTribeline } from '../../../lib/state/nestjs-throttler.js'
 import { RateLimitStore } from '../../../lib/state/rate-limit.js'
 import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
+import { StoreCounters } from '../../../lib/state/store-counters.js'
 import { StateGroup } from '../../helpers/state-group.js'
 
 const KEYS = Array.from({ length: 20 }, (_, n) => `user${n}`)
@@ -48,7 +51,7 @@ for (const exact of [true, false]) {
   })
 }
 
-test('exact hits wait for a new member that stalls for 2 s, and get status 503 if it is dead', async t => {
+test('exact hits survive a new member that stalls or dies, and an unavailable count has status 503', async t => {
   const group = new StateGroup()
   const [store] = (await group.inOrder('a', 'b')).map(cluster => new ThrottlerStorageTribeline({ cluster }))
   const [aligned] = ['a', 'b'].map(name => new RateLimitStore({ cluster: group.node(name), exact: true }))
@@ -59,14 +62,17 @@ test('exact hits wait for a new member that stalls for 2 s, and get status 503 i
   await group.run(2_000)
   group.resume('b')
   t.true((await group.within(500, hits)).every(({ totalHits }) => totalHits === 1))
-  group.crash('b')
-  const statuses = await forAll(group, key =>
+  const statusOf = (key: string): Promise<number> =>
     hit(key).then(
       () => 200,
       error => error.statusCode,
-    ),
-  )
-  t.deepEqual(statuses.sort(), [200, 503])
+    )
+  group.crash('b')
+  t.deepEqual(await forAll(group, statusOf), [200])
+  const step = sinon.stub(StoreCounters.prototype, 'step').rejects(new CountUnavailableError('a'))
+  const refused = statusOf('ann')
+  step.restore()
+  t.is(await refused, 503)
 })
 
 for (const stop of ['drain', 'kill']) {
