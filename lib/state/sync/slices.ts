@@ -6,10 +6,11 @@ export async function inSlices<T>(
   items: Iterable<T>,
   run: (item: T) => unknown,
   soon: (next: () => void) => void,
+  size: number = SLICE,
 ): Promise<void> {
   let running: unknown[] = []
   for (const item of items) {
-    if (running.push(run(item)) < SLICE) continue
+    if (running.push(run(item)) < size) continue
     await Promise.all([...running, new Promise<void>(soon)])
     running = []
   }
