@@ -22,6 +22,8 @@ import { NO_ROW } from '../table/rows.js'
 import type { Table, TableListener } from '../table/table.js'
 import { KeyNames } from './key-names.js'
 
+const CLEAR_TAKEOVER_MS = 2_000
+
 const owned = processWide('table-entries', () => new WeakMap<object, Entries>())
 
 /** The entries behind a map, counters or presence, for the cluster and the stores. They are no part of what applications see. */
@@ -245,6 +247,11 @@ export class Entries {
     this.table.clear()
     for (let left = SLICE; left > 0 && this.table.removeCleared(); ) left--
     this.shared.outbox.sendWithin(0)
+  }
+
+  /** Hides all rows at once, because another member clears the table. If that one stops, this one removes the rest. */
+  followClear(): void {
+    this.table.clear(CLEAR_TAKEOVER_MS)
   }
 
   /** Runs a `set` or a `remove` with the delay that it is given, and resolves with the receipt. */

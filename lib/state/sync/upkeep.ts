@@ -101,7 +101,7 @@ export class Upkeep implements Evictable {
     this.#wasTooLarge = this.hasSurplus
     const forgetByMs = table.now() - TOMBSTONE_MS
     this.#work(() => {
-      if (table.removeCleared()) return true
+      if (table.isClearDue && table.removeCleared()) return true
       // Files and peers bring rows in any order, so a tombstone may still have to beat an older value.
       if (table.isCatchingUp || !isReady()) return false
       if (table.expire() || table.forget(forgetByMs)) return true

@@ -69,7 +69,10 @@ export class Table {
   readonly #forgotten = new Map<OriginId, number>()
   #lastTime = 0
   /** The next row that `removeCleared` checks. */
-  #clearAt = NO_ROW
+  #clearAt = 0
+  /** See `clear`. */
+  #clearWaitMs = 0
+  #clearDueMs = 0
 
   constructor({ random, shape, periodMs, listener, now }: TableDeps) {
     this.rows = new Rows(random.uint32(), shape.tailBytes)
@@ -85,9 +88,18 @@ export class Table {
     return this.shown.size - this.shown.countEnded(this.now())
   }
 
-  /** Whether rows that `clear` has hidden still wait for their removal. */
+  /** How many rows that `clear` has hidden still wait for their removal. */
+  get hidden(): number {
+    return this.rows.size - this.tombstones.size - this.shown.size
+  }
+
   get isClearing(): boolean {
-    return this.#clearAt !== NO_ROW
+    return this.hidden > 0
+  }
+
+  /** False while another copy is expected to remove the hidden rows. */
+  get isClearDue(): boolean {
+    return this.isClearing && (this.#clearWaitMs === 0 || this.now() >= this.#clearDueMs)
   }
 
   /** A copy that lacks one of these writes may have missed a removal of which no tombstone is left here. */
@@ -149,10 +161,15 @@ export class Table {
     this.#put(row, this.#tombstoneOf(row), cause, this.now())
   }
 
-  /** Hides all rows at once. Call `removeCleared` until it returns false. */
-  clear(): void {
+  /**
+   * Hides all rows at once. Call `removeCleared` until it returns false. `waitMs`: another copy is being cleared too, and this one takes
+   * over if no removal has come from it for this long.
+   */
+  clear(waitMs = 0): void {
     this.shown.clear()
     this.#clearAt = 0
+    this.#clearWaitMs = waitMs
+    this.#clearDueMs = this.now() + waitMs
   }
 
   /** Merges writes from the `log` of another copy. @throws {ProtocolError} at the first row that is malformed */
@@ -180,6 +197,11 @@ export class Table {
       const row = rows.find(bytes, version.at)
       if (row !== NO_ROW && rows.seq(row) === version.seq && rows.origin(row) === version.origin) shared(row)
     }
+  }
+
+  /** A row for a copy that has not seen its write. A hidden one must not show there. */
+  toGive(row: number): RowVersion {
+    return this.#isHidden(row) ? this.#tombstoneOf(row) : this.rows.version(row)
   }
 
   /** A row for a copy that has seen its write, and so never merges it. The value is left out if the format allows that. */
@@ -232,16 +254,19 @@ export class Table {
     if (!this.isClearing) return false
     for (let left = CLEAR_SEARCH_ROWS; left > 0 && this.#clearAt < this.rows.top; left--) {
       const row = this.#clearAt++
-      if (!this.rows.hasValue(row) || this.shown.has(row)) continue
+      if (!this.#isHidden(row)) continue
       this.remove(row)
       return true
     }
-    if (this.#clearAt >= this.rows.top) this.#clearAt = NO_ROW
     return true
   }
 
   get #hasUniqueIds(): boolean {
     return this.#shape.tailBytes > 0
+  }
+
+  #isHidden(row: number): boolean {
+    return this.rows.hasValue(row) && !this.shown.has(row)
   }
 
   #noteForgotten(origin: OriginId, seq: number): void {
@@ -276,7 +301,12 @@ export class Table {
   #merge(version: RowVersion, nowMs: number): void {
     this.observe(version.time)
     const row = this.rows.find(version.bytes, version.at)
-    if (row === NO_ROW || this.#beats(version, row)) this.#put(row, version, 'remote', nowMs)
+    if (row !== NO_ROW && !this.#beats(version, row)) return
+    const isHidden = this.#isHidden(row)
+    if (isHidden && version.end === REMOVED) this.#clearDueMs = nowMs + this.#clearWaitMs
+    // A count that has grown still contains the hits that were cleared.
+    if (isHidden && version.end !== REMOVED && this.#hasUniqueIds) this.remove(row)
+    else this.#put(row, version, 'remote', nowMs)
   }
 
   /** The order of versions, which is the same in all copies. */

@@ -44,7 +44,7 @@ export class Donation {
 
   /** Its rows are valid until the next call. */
   next(): Chunk {
-    const { rows } = this.#table
+    const { rows, shown } = this.#table
     const [writer, theirs] = [this.#writer, this.#theirs]
     writer.clear()
     const deletes =
@@ -53,8 +53,8 @@ export class Donation {
     for (; this.#row < endRow && writer.length < CHUNK_BYTES; this.#row++) {
       const row = this.#row
       if (!rows.has(row)) continue
-      if (theirs?.has(rows.origin(row), rows.seq(row)) !== true) writer.add(rows.version(row))
-      else if (this.#isFull && rows.hasValue(row)) writer.add(this.#table.withoutValue(row))
+      if (theirs?.has(rows.origin(row), rows.seq(row)) !== true) writer.add(this.#table.toGive(row))
+      else if (this.#isFull && shown.has(row)) writer.add(this.#table.withoutValue(row))
     }
     const chunk = { index: this.#index++, isFull: this.#isFull, rows: writer.since(0), ...deletes }
     if (this.#row < rows.top) return chunk
