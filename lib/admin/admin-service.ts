@@ -125,6 +125,11 @@ export class AdminService {
     return await Promise.all(members.map(member => this.#ask(name, checked, member)))
   }
 
+  /** The other processes in client mode. They have copies of maps too. @internal */
+  get clients(): Member[] {
+    return this.#channel.members.filter(({ isClient }) => isClient)
+  }
+
   /** The state of the cluster, member by member. Calls at the same time share one result. */
   report(): Promise<ClusterReport> {
     this.#report ??= this.#makeReport().finally(() => {

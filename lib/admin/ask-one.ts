@@ -3,6 +3,14 @@ import { AdminActionError, type AdminService } from './admin-service.js'
 import { LACKS_FEATURE, UNKNOWN_REQUEST } from './report.js'
 import type { AdminQuestions, QuestionName } from './requests.js'
 
+/** Follows a request that takes long. */
+export interface TaskWatcher {
+  /** For the request `progress`. */
+  readonly id: number
+  /** Called before the request goes to this member. If it throws, the request is not sent. */
+  begin(member: Member): void
+}
+
 /**
  * Sends a request to the first of these members that knows it. It is never repeated, because a silent member may have acted.
  *
@@ -13,8 +21,10 @@ export async function askOne<Name extends QuestionName>(
   members: readonly Member[],
   name: Name,
   request: AdminQuestions[Name]['ask'],
+  begin?: TaskWatcher['begin'],
 ): Promise<[Member, AdminQuestions[Name]['answer']]> {
   for (const member of members) {
+    begin?.(member)
     const [{ answer, problem = '' } = {}] = await service.ask(name, request, [member])
     if (answer !== undefined) return [member, answer]
     if (problem.startsWith(UNKNOWN_REQUEST)) continue

@@ -26,6 +26,7 @@ export async function endAllSessions(
   { users, sessions }: Pick<AdminCluster, 'users' | 'sessions'>,
   index: Pick<SessionIndex, 'scan' | 'readsFormer'>,
   clock: Clock,
+  progressed: (ended: number) => void = () => {},
 ): Promise<Ends> {
   const ends: Ends = { ended: 0, unconfirmed: 0 }
   const end = async (id: string, attempts = ATTEMPTS): Promise<void> => {
@@ -53,6 +54,7 @@ export async function endAllSessions(
       const page = await index.scan({ idPrefix: '', cursor, limit: PAGE_MAX })
       if (!page.isComplete) ends.failure = 'Not all sessions could be reached'
       await mapLimited(page.items, end)
+      progressed(ends.ended)
       cursor = page.cursor
     } while (cursor !== undefined)
     await sessions.history?.endSuccessors?.(ids => mapLimited(ids, end))

@@ -1,4 +1,5 @@
 import type { AdminCluster } from './admin-host.js'
+import { countOf } from './figures.js'
 import type { MemberEvent, RepairStatus } from './requests.js'
 import type { StorageProblem } from './storage-problems.js'
 
@@ -119,6 +120,11 @@ export class EventLog {
   /** Logs what an administrator has done. */
   noteAction(text: string): void {
     this.#add('info', text)
+  }
+
+  /** A pipe deletes its keys in many requests, which share one entry. `what`: such as `the map codes`. */
+  noteDeletes(keys: number, what: string): void {
+    if (keys > 0) this.#count(`deleted of ${what}`, 'info', keys, all => `Deleted ${countOf(all, 'key')} of ${what}`)
   }
 
   /** Logs the repairs since the last call. It leaves out requests for single changes, because healthy groups have them, too. */

@@ -31,6 +31,7 @@ import type {
   RepairStatus,
   WritesOfOrigin,
 } from './requests.js'
+import { RunningTasks } from './running-tasks.js'
 import { SessionSearch } from './session-search.js'
 import { storageProblemsOf } from './storage-problems.js'
 import { VERSION } from './version.js'
@@ -67,6 +68,7 @@ export class MemberResponder implements Responder {
   readonly #missing: MissingServers
   readonly #keys: KeyResponder
   readonly #watches: MessageWatches
+  readonly #tasks = new RunningTasks()
   readonly #clock: Clock
   readonly #deps: ClusterParts
 
@@ -81,7 +83,7 @@ export class MemberResponder implements Responder {
     deps.onForcedLogout?.(principal => this.#log.noteLogout(principal))
     this.#load = new LoadWatch(clock, () => host.sessions.stats().committed, deps.isSimulated)
     this.#search = new SessionSearch(host, store, clock, grid, deps.isForeign)
-    this.#keys = new KeyResponder({ clock, keysOf: name => deps.keysOf?.(name), log: this.#log })
+    this.#keys = new KeyResponder({ clock, keysOf: name => deps.keysOf?.(name), log: this.#log, tasks: this.#tasks })
     this.#watches = new MessageWatches(clock, name => pubsubsOf(host.channel)?.streamOf(name))
     this.#history = new History(
       clock,
@@ -215,11 +217,15 @@ export class MemberResponder implements Responder {
     return (isAlone || outcome === 'met') && this.#unreached().length === 0
   }
 
-  async endAllSessions(): Promise<AdminQuestions['endAllSessions']['answer']> {
+  async endAllSessions({
+    task,
+  }: AdminQuestions['endAllSessions']['ask'] = {}): Promise<AdminQuestions['endAllSessions']['answer']> {
     const { index } = this.#deps
     if (index === undefined) throw new InvalidStateError('a member from createCluster', 'another one')
     const isAlone = this.#isAlone
-    const { ended, unconfirmed, failure } = await endAllSessions(this.#host, index, this.#clock)
+    let done = 0
+    const work = () => endAllSessions(this.#host, index, this.#clock, ended => (done = ended))
+    const { ended, unconfirmed, failure } = await this.#tasks.run(task, () => ({ done }), work)
     this.#log.noteAction(`Logged out all users: ${countOf(ended, 'session')} ended`)
     const problems = [
       ...(failure === undefined ? [] : [failure]),
@@ -237,6 +243,8 @@ export class MemberResponder implements Responder {
   readonly readKey: Responder['readKey'] = request => this.#keys.read(request)
   readonly deleteKeys: Responder['deleteKeys'] = request => this.#keys.delete(request)
   readonly clearKeys: Responder['clearKeys'] = request => this.#keys.clear(request)
+  readonly hideKeys: Responder['hideKeys'] = request => this.#keys.hide(request)
+  readonly progress: Responder['progress'] = ({ task }) => this.#tasks.progressOf(task)
   readonly watchMessages: Responder['watchMessages'] = request => this.#watches.next(request)
 
   drain(options: AdminQuestions['drain']['ask']): true {

@@ -2,7 +2,7 @@ import { InvalidOptionError } from '../base/errors.js'
 import { custom, flag, type OptionRule, oneOf, pick, text, wholeNumber } from '../base/options.js'
 import { NAME_RULE } from '../channel/application-topics.js'
 import { PRINCIPAL_BYTES_MAX } from '../sessions/session/principal.js'
-import { KEY_LENGTH_MAX, KEYS_MAX } from './keys/key-requests.js'
+import { KEY_LENGTH_MAX, KEYS_MAX, NAME_LENGTH_MAX } from './keys/key-requests.js'
 import type { AdminQuestions, QuestionName, SessionQuery } from './requests.js'
 
 const PRINCIPAL = text('', /^.{1,256}$/s, `1 to ${PRINCIPAL_BYTES_MAX} bytes`)
@@ -11,13 +11,14 @@ const GLOB = text('', /^.{0,256}$/su, 'a glob of up to 256 characters')
 const KEY = custom(
   '',
   `a string of up to ${KEY_LENGTH_MAX} characters`,
-  key => typeof key === 'string' && key.length <= KEY_LENGTH_MAX,
+  key => typeof key === 'string' && key.length <= NAME_LENGTH_MAX,
 )
 const KEYS_NAME = {
   kind: oneOf('map', 'map', 'counters', 'presence'),
   name: NAME_RULE,
   prefixes: custom([], `a list of 1 to ${KEYS_MAX} strings`, areKeys),
 }
+const TASK = wholeNumber(0, 0, 2 ** 32)
 const WRITTEN_MAX = 4_096
 const LIMIT = 50
 /** The most sessions that can be listed. */
@@ -44,7 +45,8 @@ const RULES: { readonly [Name in QuestionName]: Readonly<Record<string, OptionRu
   drain: { graceMs: wholeNumber(5_000, 0, 600_000) },
   setWeight: { weight: wholeNumber(1, 0, 1_000) },
   setRebalancing: { isOn: flag(true) },
-  endAllSessions: {},
+  endAllSessions: { task: TASK },
+  progress: { task: TASK },
   keyPrefixes: KEYS_NAME,
   findKeys: {
     ...KEYS_NAME,
@@ -55,7 +57,8 @@ const RULES: { readonly [Name in QuestionName]: Readonly<Record<string, OptionRu
   },
   readKey: { ...KEYS_NAME, key: KEY },
   deleteKeys: { ...KEYS_NAME, keys: custom([], `a list of 1 to ${KEYS_MAX} keys, each ${KEY.expected}`, areKeys) },
-  clearKeys: { ...KEYS_NAME, match: GLOB },
+  clearKeys: { ...KEYS_NAME, match: GLOB, task: TASK },
+  hideKeys: KEYS_NAME,
   watchMessages: { name: NAME_RULE, subject: GLOB, id: wholeNumber(0, 0, Number.MAX_SAFE_INTEGER) },
 }
 
@@ -70,6 +73,7 @@ const REQUIRED: { readonly [Name in QuestionName]?: readonly string[] } = {
   readKey: ['kind', 'name', 'key'],
   deleteKeys: ['kind', 'name', 'keys'],
   clearKeys: ['kind', 'name'],
+  hideKeys: ['kind', 'name'],
   watchMessages: ['name', 'subject'],
 }
 

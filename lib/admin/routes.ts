@@ -5,6 +5,7 @@ import { deleteKeys, findKeys, type GivenName, readKey } from './keys/key-admin.
 import type { KeyFilter } from './keys/key-requests.js'
 import { type MetricsOptions, metricsText } from './metrics.js'
 import { type PageFile, pageFile } from './page-files.js'
+import { checkedRequest } from './request-rules.js'
 import type { SessionQuery } from './requests.js'
 
 /**
@@ -94,7 +95,10 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     return found
   }),
   'POST /api/delete-keys': withKeys(async (service, { name, kind, keys }) => {
-    const change = await deleteKeys(service, { name, kind } as GivenName, keys as string[])
+    const checked = checkedRequest('deleteKeys', { name, kind: kind ?? 'map', keys })
+    const change = await deleteKeys(service, { name, kind } as GivenName, checked.keys)
+    if (change.deleted === 0 && change.ambiguous !== undefined)
+      throw new RefusedRequest(400, 'Several keys have this name. Use the field exact of find-keys')
     if (change.deleted === 0) throw new RefusedRequest(404, 'There is no such key any more')
     return change
   }, 'act'),

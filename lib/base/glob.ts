@@ -39,3 +39,8 @@ export function globOf(pattern: string): (text: string) => boolean {
     return (state[length >>> 5]! & (1 << length)) !== 0
   }
 }
+
+/** The text with which every match of a glob begins. */
+export function literalStartOf(pattern: string): string {
+  return (/^(?:\\.|[^*?])*/su.exec(pattern)?.[0] ?? '').replace(/\\(.)/gsu, '$1')
+}

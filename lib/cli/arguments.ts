@@ -41,7 +41,7 @@ export function readArguments(
   }
   const least = expected.filter(one => !one.startsWith('[')).length
   if (positionals.length < least) throw new UsageError(`"${command}" needs ${expected[positionals.length]}`)
-  if (positionals.length > expected.length && expected.at(-1)?.endsWith('...') !== true) {
+  if (positionals.length > expected.length && expected.at(-1)?.includes('...') !== true) {
     const takes = expected.length === 0 ? 'only options' : expected.join(' ')
     throw new UsageError(`"${command}" takes ${takes}; got also ${JSON.stringify(positionals[expected.length])}`)
   }

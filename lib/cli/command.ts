@@ -1,7 +1,5 @@
-import type { Runtime, Timer } from '../base/runtime/runtime.js'
+import type { Runtime } from '../base/runtime/runtime.js'
 import type { Terminal } from './terminal.js'
-
-const PROGRESS_SECONDS = 20
 
 /** What the process ends with. Scripts rely on these numbers. */
 export const ExitCode = {
@@ -80,14 +78,3 @@ export interface Command {
 
 /** The user made a mistake in the call. The message names the option, what is allowed, and what came. */
 export class UsageError extends Error {}
-
-/** Says from time to time that the cluster is still working, so that a long task does not look like one that hangs. */
-export async function withProgress<T>({ terminal, runtime: { clock } }: Surroundings, task: Promise<T>): Promise<T> {
-  const remind = (seconds: number): Timer =>
-    clock.setTimer(PROGRESS_SECONDS * 1_000, () => {
-      terminal.warn(`Still working after ${seconds} s`)
-      timer = remind(seconds + PROGRESS_SECONDS)
-    })
-  let timer = remind(PROGRESS_SECONDS)
-  return await task.finally(() => timer.cancel())
-}

@@ -1,4 +1,5 @@
 import type { GivenName } from '../admin/keys/key-admin.js'
+import type { AmbiguousName } from '../admin/keys/key-requests.js'
 import { InvalidOptionError } from '../base/errors.js'
 import { type Call, UsageError, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
@@ -31,4 +32,14 @@ export function givenName({ operands: [name = ''], values }: Call<Values<typeof 
 /** The error for a key that does not exist. */
 export function noSuchKey(name: string, key: string): string {
   return `${printable(name)} has no key ${keyText(key)}. To search for it, use "keys ${printable(name)} --match GLOB"`
+}
+
+/** Says which keys a name can mean. */
+export function ambiguityOf(name: string, { key, exact }: AmbiguousName): string {
+  return `${printable(name)} has ${exact.length} keys with the name ${keyText(key)}. Use one of these: ${exact.map(keyText).join(' ')}`
+}
+
+/** The notice that a pattern has found nothing. */
+export function noMatch(name: string, match: string): string {
+  return `No key of ${printable(name)} matches ${keyText(match)}`
 }

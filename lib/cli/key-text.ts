@@ -1,9 +1,9 @@
-import { jsonOf, printable } from './terminal.js'
+import { HIDDEN, jsonOf, printable } from './terminal.js'
 
 /** Keys that a shell passes on as they are. */
-const PLAIN = /^(?!--|-h$)[\p{L}\p{N}_@%+:,./-][\p{L}\p{N}_@%+=:,./-]*$/u
+const PLAIN = /^(?!--|-h$)[\p{L}\p{N}_@%+:,./-][\p{L}\p{M}\p{N}_@%+=:,./-]*$/u
 /** What would end the quotes, hide text, or be read as an option or as an escape. */
-const ESCAPED = /['\p{C}\p{Zl}\p{Zp}]|(?! )\p{Zs}|\\(?=u\{)|^-/gu
+const ESCAPED = new RegExp(String.raw`${HIDDEN}|['\p{Zl}\p{Zp}]|(?![ \u3000])\p{Zs}|\\(?=u\{)|^-`, 'gu')
 
 /** A key as it can be pasted into a shell. Visitors choose keys, so an unquoted one could run a command there. */
 export function keyText(key: string): string {

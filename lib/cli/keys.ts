@@ -1,12 +1,12 @@
-import { bytesText, durationOf, numberOf } from '../admin/figures.js'
+import { bytesText, countOf, durationOf, numberOf } from '../admin/figures.js'
 import type { AdminService } from '../admin/index.js'
-import { findKeys, readKey } from '../admin/keys/key-admin.js'
-import { KEYS_MAX, type ListedKey } from '../admin/keys/key-requests.js'
+import { findKeys, type KeyList, readKey } from '../admin/keys/key-admin.js'
+import { exactNameOf, KEY_LENGTH_MAX, KEYS_MAX, type ListedKey } from '../admin/keys/key-requests.js'
 import { realtimeReportsOf, sharedReportsOf } from '../admin/shared-report.js'
 import type { KeyFacts, KeyKind } from '../state/named-keys.js'
 import { wholeNumberOf } from './arguments.js'
 import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
-import { connectedFor, givenName, NAME_FLAGS, noSuchKey } from './key-flags.js'
+import { ambiguityOf, connectedFor, givenName, NAME_FLAGS, noMatch, noSuchKey } from './key-flags.js'
 import { keyIn, keyText, valueText } from './key-text.js'
 import { SHARED_COLUMNS } from './status.js'
 import { type Column, tableOf } from './table.js'
@@ -18,6 +18,7 @@ const FLAGS = {
   match: { value: 'GLOB', about: 'Only keys that match. * stands for any characters, and ? for one' },
   largest: { about: 'The largest keys, or those with the highest count, first' },
   limit: { value: 'COUNT', about: 'At most so many. Default: 50' },
+  list: { about: 'Prints all keys that match and nothing else, one in each line, for "delete --stdin"' },
 } as const
 
 /** Lists the names of shared state, or the keys of one. */
@@ -45,25 +46,46 @@ export const get: Command = {
 }
 
 async function listKeys(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
-  const { values, terminal, operands } = call
-  const { match, largest = false } = values
-  const limit = wholeNumberOf('limit', values.limit ?? '50', 1, largest ? KEYS_MAX - 1 : LIMIT_MAX)
-  if (operands.length === 0 && (match ?? values.largest ?? values.limit ?? values.kind) !== undefined)
-    throw new UsageError('"keys" needs NAME with these options. Without them, it lists the names')
-  return await connectedFor(call, FLAGS, 'keys', async ({ admin }) => {
-    if (operands.length === 0) return await listNames(call, admin)
-    const filter = { largest, limit, ...(match !== undefined && { match }) }
-    const found = await findKeys(admin, givenName(call), filter)
-    if (values.json === true) terminal.print(jsonOf(found))
-    else if (found.keys.length === 0) terminal.print('No key was found')
-    else {
-      // A key that is cut off could not be pasted.
-      const key: Column<ListedKey> = { title: 'KEY', cell: one => keyText(one.key) }
-      terminal.print(tableOf([...factColumns(found.kind), key], found.keys, terminal, Infinity).join('\n'))
-      if (found.more && !largest) terminal.warn('There are more: raise --limit, or search with --match')
-    }
+  const { values, operands } = call
+  const { match, largest = false, list = false } = values
+  const limitMax = largest ? KEYS_MAX - 1 : LIMIT_MAX
+  const limit = wholeNumberOf('limit', values.limit ?? String(list && !largest ? limitMax : 50), 1, limitMax)
+  if (list && values.json === true) throw new UsageError('"keys" takes --list or --json, but not both')
+  if (operands.length === 0) {
+    if ((match ?? values.largest ?? values.limit ?? values.kind ?? values.list) !== undefined)
+      throw new UsageError('"keys" needs NAME with these options. Without them, it lists the names')
+    return await connectedFor(call, FLAGS, 'keys', ({ admin }) => listNames(call, admin))
+  }
+  let found: KeyList | undefined
+  const code = await connectedFor(call, FLAGS, 'keys', async ({ admin }) => {
+    found = await findKeys(admin, givenName(call), { largest, limit, ...(match !== undefined && { match }) })
     return found.keys.length > 0 ? ExitCode.done : ExitCode.failed
   })
+  // Only now, because a full pipe blocks this process, and the members would take it for one that hangs.
+  if (found !== undefined && code !== ExitCode.interrupted) printKeys(call, found)
+  return code
+}
+
+function printKeys({ values, terminal }: Call<Values<typeof FLAGS>>, found: KeyList): void {
+  const { name, kind, keys, more } = found
+  if (values.json === true) terminal.print(jsonOf(found))
+  else if (values.list === true) {
+    // Counters have an item for each window.
+    const lines = [...new Set(keys.map(exactNameOf))].map(keyText)
+    for (let at = 0; at < lines.length; at += KEYS_MAX) terminal.print(lines.slice(at, at + KEYS_MAX).join('\n'))
+  } else if (keys.length > 0) {
+    // A key that is cut off could not be pasted.
+    const key: Column<ListedKey> = { title: 'KEY', cell: one => keyText(one.key) }
+    terminal.print(tableOf([...factColumns(kind), key], keys, terminal, Infinity).join('\n'))
+  }
+  if (keys.length === 0) terminal.warn(values.match === undefined ? 'No key was found' : noMatch(name, values.match))
+  if (more)
+    terminal.warn(
+      `There are more: raise --limit${values.list === true || values.largest === true ? '' : ', or use --list'}`,
+    )
+  const shortened = keys.filter(({ key }) => key.length > KEY_LENGTH_MAX).length
+  if (shortened > 0)
+    terminal.warn(`The list has ${countOf(shortened, 'shortened key')}. To delete such keys, use "clear --match"`)
 }
 
 async function listNames({ values, terminal }: Call<Values<typeof FLAGS>>, admin: AdminService): Promise<ExitCode> {
@@ -95,6 +117,7 @@ async function showKey(call: Call<Values<typeof NAME_FLAGS>>): Promise<ExitCode>
         terminal.print(member === undefined ? valueText(value) : `${printable(member)} ${jsonOf(value, 0)}`)
     }
     if (items.length === 0) terminal.warn(noSuchKey(name, found.key))
+    for (const one of found.ambiguous ?? []) terminal.warn(ambiguityOf(name, one))
     if (items.some(({ isShortened }) => isShortened)) terminal.warn('The value is too large to be shown whole')
     if (more) terminal.warn('The key has more entries than can be shown')
     return items.length > 0 ? ExitCode.done : ExitCode.failed

@@ -1,7 +1,8 @@
 import { askOne } from '../admin/ask-one.js'
 import { countOf } from '../admin/figures.js'
-import { type Call, type Command, ExitCode, UsageError, type Values, withProgress } from './command.js'
+import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
+import { RemoteTask } from './remote-task.js'
 import { jsonOf, printable } from './terminal.js'
 
 const FLAGS = {
@@ -52,22 +53,29 @@ async function logOut(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
 
 async function logOutAll(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   const { values, terminal } = call
-  return await connected(call, FLAGS, 'logout', async ({ admin }) => {
+  const task = new RemoteTask(call)
+  const code = await connected(call, FLAGS, 'logout', async ({ admin }) => {
     const statuses = await admin.ask('status', {})
     const ready = statuses.filter(({ answer }) => answer?.state === 'ready')
     // Only a member that shares the sessions of another product can end them.
     const able = ready.some(({ answer }) => answer?.foreign) ? ready.filter(({ answer }) => answer?.foreign) : ready
     const members = able.map(({ member }) => member)
-    const [actor, answer] = await withProgress(call, askOne(admin, members, 'endAllSessions', {}))
+    const asked = askOne(admin, members, 'endAllSessions', { task: task.id }, member => task.begin(member))
+    const [actor, answer] = await task.watch(admin, asked, endedText)
     const seen = statuses.find(({ member }) => member.id === actor.id)?.answer?.servers ?? []
     const unconfirmed = statuses.filter(({ member, isSilent }) => isSilent === true || !seen.includes(member.name))
     const problems = [...answer.problems, ...unconfirmed.map(({ member }) => `${member.name} has not confirmed it`)]
     const result = { sessions: answer.sessions, confirmed: problems.length === 0, problems }
-    terminal.print(values.json === true ? jsonOf(result) : `Ended ${countOf(result.sessions, 'session')}`)
+    terminal.print(values.json === true ? jsonOf(result) : endedText(result.sessions))
     for (const problem of problems) terminal.warn(printable(problem))
     if (!result.confirmed) terminal.warn('Some sessions may be left. Repeat the command when that is solved')
     return result.confirmed ? ExitCode.done : ExitCode.failed
   })
+  return task.ended(code, 'to end the sessions')
+}
+
+function endedText(sessions: number): string {
+  return `Ended ${countOf(sessions, 'session')}`
 }
 
 async function logOutUser(call: Call<Values<typeof FLAGS>>, user: string): Promise<ExitCode> {

@@ -15,17 +15,39 @@ export interface Terminal {
   warn(text: string): void
   /** Replaces what was printed so far. In a pipe, it is printed below. */
   repaint(text: string): void
+  /** Shows a line until the next output replaces it. Undefined if nobody looks at stderr. */
+  readonly showProgress?: ((text: string) => void) | undefined
+  /** What is piped into the command. */
+  input(): AsyncIterable<Uint8Array>
   /** The text with a style, or as it is if colours are not wanted. */
   style(style: Style, text: string): string
 }
 
 const CLEAR = '\u001b[H\u001b[2J\u001b[3J'
+const CLEAR_LINE = '\r\u001b[K'
+/**
+ * Characters that move the cursor, change the direction or hide text. Joiners are allowed after a character that is not ASCII,
+ * because Persian, Indic scripts and emoji need them.
+ */
+export const HIDDEN = '(?<![^\\p{ASCII}\\p{C}])[\\u200c\\u200d]|(?![\\u200c\\u200d])\\p{C}'
+const UNPRINTABLE = new RegExp(HIDDEN, 'gu')
+const ESCAPED_IN_JSON = new RegExp(`(?!\\n)(?:${HIDDEN}|[\\p{Zl}\\p{Zp}])`, 'gu')
+const WIDE = /[\p{sc=Han}\p{sc=Hangul}\p{Emoji_Presentation}\u3000-\u30ff\uff01-\uff60]/gu
+const WITHOUT_WIDTH = /[\p{Mn}\p{Me}\p{Cf}]/gu
 
 /** The output of this process. */
 export class StandardTerminal implements Terminal {
   readonly isInteractive: boolean = process.stdout.isTTY === true
   /** Node reads `NO_COLOR`, `FORCE_COLOR` and the kind of terminal from the environment. */
   readonly #hasColours = this.isInteractive && process.stdout.hasColors()
+  #hasProgress = false
+  readonly showProgress: Terminal['showProgress'] =
+    process.stderr.isTTY === true
+      ? text => {
+          process.stderr.write(CLEAR_LINE + printable(text))
+          this.#hasProgress = true
+        }
+      : undefined
 
   constructor() {
     // `tribeline sessions | head` closes the pipe early, which is no error.
@@ -36,11 +58,17 @@ export class StandardTerminal implements Terminal {
     return process.stdout.columns ?? Number.POSITIVE_INFINITY
   }
 
+  input(): AsyncIterable<Uint8Array> {
+    return process.stdin
+  }
+
   print(text: string): void {
+    this.#clearProgress()
     process.stdout.write(`${text}\n`)
   }
 
   warn(text: string): void {
+    this.#clearProgress()
     process.stderr.write(`${text}\n`)
   }
 
@@ -55,11 +83,16 @@ export class StandardTerminal implements Terminal {
   end(code: number): void {
     process.stdout.write('', () => process.stderr.write('', () => process.exit(code)))
   }
+
+  #clearProgress(): void {
+    if (this.#hasProgress) process.stderr.write(CLEAR_LINE)
+    this.#hasProgress = false
+  }
 }
 
 /** Number of columns that a text takes. */
 export function widthOf(text: string): number {
-  return [...stripVTControlCharacters(text)].length
+  return [...stripVTControlCharacters(text).replace(WITHOUT_WIDTH, '').replace(WIDE, '  ')].length
 }
 
 /** Breaks a text into lines between words. A word that is too long gets a line of its own. */
@@ -77,13 +110,13 @@ export function wrap(text: string, columns: number): string[] {
 
 /** Much of what is shown comes from the network. It must not move the cursor, or hide other text. */
 export function printable(text: string): string {
-  return text.replace(/\p{C}/gu, '?')
+  return text.replace(UNPRINTABLE, '?')
 }
 
 /** JSON that is safe to print. `JSON.stringify` leaves control characters above U+001F and direction marks as they are. */
 export function jsonOf(value: unknown, indent = 2): string {
   const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
-  return JSON.stringify(value, undefined, indent).replace(/(?!\n)[\p{C}\p{Zl}\p{Zp}]/gu, found =>
+  return JSON.stringify(value, undefined, indent).replace(ESCAPED_IN_JSON, found =>
     found.split('').map(escaped).join(''),
   )
 }

@@ -40,12 +40,12 @@ export interface NamedKeys {
   readonly entries: Entries
   readonly names: KeyNames
   keyAt(row: number): string
-  /** The existing keys that have this name. */
+  /** The existing keys that have this short, full or exact name. */
   find(name: string): string[]
   describe(key: string): KeyFacts[]
   read(key: string): KeyContent[]
   /** Missing in presence, whose entries belong to their members. */
-  readonly changes?: { remove(key: string): Promise<unknown>; clear(): Promise<void> | void }
+  readonly remove?: (key: string) => Promise<unknown>
 }
 
 /** Gives an administrator access to one of them. `prefixes`: those that the stores of other members use. */
@@ -55,7 +55,10 @@ export function namedKeysOf(
 ): NamedKeys {
   if (part instanceof Presence) return ofPresence(part)
   const names = entriesOf(part).names.with(prefixes)
-  return part instanceof Counters ? ofCounters(part, names) : ofMap(part, names)
+  if (part instanceof Counters) return ofCounters(part, names)
+  // The only stores on a map are those of Keyv, and this member may have none.
+  names.isKeyv ||= prefixes.length > 0
+  return ofMap(part, names)
 }
 
 function ofMap(map: ReplicatedMap<unknown>, names: KeyNames): NamedKeys {
@@ -73,10 +76,10 @@ function ofMap(map: ReplicatedMap<unknown>, names: KeyNames): NamedKeys {
     entries,
     names,
     keyAt: row => table.rows.key(row),
-    find: name => names.keysOf(name).filter(key => map.has(key)),
+    find: name => names.keysOf(name, key => (map.has(key) ? [key] : [])),
     describe,
     read: key => describe(key).map(facts => ({ ...facts, value: valueAt(key) })),
-    changes: { remove: key => entries.invalidate(key, REMOVAL), clear: () => map.clear() },
+    remove: key => entries.invalidate(key, REMOVAL),
   }
 }
 
@@ -89,15 +92,16 @@ function ofCounters(counters: Counters, names: KeyNames): NamedKeys {
       ...ttlOf(entries, endMs),
     }))
   // A store keeps a long key under its hash.
-  const candidates = (name: string): Set<string> => new Set(names.keysOf(name).flatMap(key => [key, shortened(key)]))
+  const existing = (key: string): string[] =>
+    [...new Set([key, shortened(key)])].filter(one => describe(one).length > 0)
   return {
     entries,
     names,
     keyAt: row => table.rows.key(row),
-    find: name => [...candidates(name)].filter(key => describe(key).length > 0),
+    find: name => names.keysOf(name, existing),
     describe,
     read: describe,
-    changes: { remove: key => counters.reset(key), clear: () => counters.clear() },
+    remove: key => counters.reset(key),
   }
 }
 
@@ -107,7 +111,7 @@ function ofPresence(presence: Presence<unknown>): NamedKeys {
     entries,
     names: entries.names,
     keyAt: row => presenceKeyIn(entries.table.rows.key(row)),
-    find: name => (presence.count(name) > 0 ? [name] : []),
+    find: name => entries.names.keysOf(name, key => (presence.count(key) > 0 ? [key] : [])),
     describe: key => (presence.count(key) > 0 ? [{ count: presence.count(key) }] : []),
     read: key => presence.list(key).map(({ member, value }) => ({ member: member.name, value })),
   }

@@ -26,7 +26,17 @@ export interface SimulatedCommand {
 
 /** Starts a command. It runs while the simulation does. */
 export function startCommand(sim: SimCluster<unknown>, name: string, ...args: string[]): SimulatedCommand {
-  const terminal = Object.assign(new MemoryTerminal(), { columns: Infinity })
+  return startCommandWith({}, sim, name, ...args)
+}
+
+/** The same with piped input, or with a terminal that shows progress. */
+export function startCommandWith(
+  given: Partial<Pick<MemoryTerminal, 'piped' | 'showProgress'>>,
+  sim: SimCluster<unknown>,
+  name: string,
+  ...args: string[]
+): SimulatedCommand {
+  const terminal = Object.assign(new MemoryTerminal(), { columns: Infinity }, given)
   const runtime = createSimRuntime(sim.sim, sim.network, sim.host('cli'))
   const stop = new AbortController()
   const command: SimulatedCommand = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import * as today from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
-import { COMMAND_SECRET, runCommand } from '../helpers/simulated-commands.js'
+import { COMMAND_SECRET, runCommand, startCommandWith } from '../helpers/simulated-commands.js'
 
 /** Today's commands with members of an earlier release. */
 export async function checkCommands(old: Pick<typeof today, 'createCluster'>, release: string): Promise<void> {
@@ -40,6 +40,20 @@ export async function checkCommands(old: Pick<typeof today, 'createCluster'>, re
   const { code, err } = await runCommand(sim, 'delete', 'codes', '4711')
   assert.deepEqual([code, err], hasTables ? [0, ''] : [1, 'old runs release 0.3.0, which cannot confirm it'])
   assert.equal(member.map('codes').has('4711'), false)
+  if (hasTables) await checkLists(sim, member)
   assert.equal((await runCommand(sim, 'logout', '--all', '--yes')).code, 0)
   assert.equal(member.sessions.size, 0)
+}
+
+/** A pipe and a `clear` reach the member of the earlier release, although that cannot hide its keys. */
+async function checkLists(sim: SimCluster<today.Cluster>, old: today.Cluster): Promise<void> {
+  const codes = old.map('codes')
+  for (const key of ['a 1', 'a\n2', 'stored=b', 'b']) codes.set(key, 1)
+  await sim.run(1_000)
+  const piped = `${(await runCommand(sim, 'keys', 'codes', '--match', '*?*?', '--list')).out}\n`
+  const pipe = startCommandWith({ piped }, sim, 'delete', 'codes', '--stdin')
+  await sim.runUntil(() => pipe.code !== undefined, { within: 30_000 })
+  assert.deepEqual([pipe.code, [...codes.keys()]], [0, ['b']])
+  assert.equal((await runCommand(sim, 'clear', 'codes', '--yes')).code, 0)
+  assert.equal(codes.size, 0)
 }

@@ -1,16 +1,28 @@
+import { Buffer } from 'node:buffer'
 import { InvalidOptionError } from '../../base/errors.js'
 import type { Member } from '../../channel/membership/member.js'
 import type { KeyContent, KeyKind } from '../../state/named-keys.js'
 import type { SharedStatus } from '../../state/shared-status.js'
 import type { AdminService } from '../admin-service.js'
-import { askOne } from '../ask-one.js'
+import { askOne, type TaskWatcher } from '../ask-one.js'
 import { checkedRequest } from '../request-rules.js'
 import type { MemberAnswer } from '../requests.js'
-import { bySize, type ChangeAnswer, KEYS_MAX, type KeyFilter, type KeysName, type ListedKey } from './key-requests.js'
-import { valueIn } from './sent-value.js'
+import {
+  type AmbiguousName,
+  bySize,
+  type ChangeAnswer,
+  exactNameOf,
+  KEYS_MAX,
+  type KeyFilter,
+  type KeysName,
+  type ListedKey,
+} from './key-requests.js'
+import { type ShownValue, valueIn } from './sent-value.js'
 
 const KINDS: readonly KeyKind[] = ['map', 'counters', 'presence']
 const LIMIT = 50
+/** One request to delete keys ends after the key with which it exceeds this. */
+const BATCH_BYTES = 400_000
 
 /** A name as an administrator gives it. The kind is needed only if several kinds have this name. */
 export interface GivenName {
@@ -35,9 +47,11 @@ export interface KeyList extends Named {
 export interface KeyItems extends Named {
   readonly key: string
   /** Empty if the key does not exist. */
-  readonly items: readonly (KeyContent & { readonly isShortened?: true })[]
+  readonly items: readonly (KeyContent & Partial<ShownValue>)[]
   /** Whether there are more entries than the listed ones. */
   readonly more: boolean
+  /** Only if the items belong to several keys. */
+  readonly ambiguous?: readonly AmbiguousName[]
 }
 
 /** What a delete or a clear has done. */
@@ -49,11 +63,16 @@ export interface KeyChange extends Named {
   readonly problems: readonly string[]
 }
 
+/** What a delete has done. */
+export interface KeyDeletion extends KeyChange {
+  /** The keys that do not exist. */
+  readonly absent: readonly string[]
+  /** The names that were refused. Missing if there are none. */
+  readonly ambiguous?: readonly AmbiguousName[]
+}
+
 /** One message of a pub/sub, or the notice that some may be missing. */
-export type WatchedMessage =
-  | { readonly subject: string; readonly from: string; readonly value: unknown; readonly isShortened?: true }
-  | 'begun'
-  | 'gap'
+export type WatchedMessage = ({ readonly subject: string; readonly from: string } & ShownValue) | 'begun' | 'gap'
 
 /** No member that has responded has this name. */
 export class NoSuchName extends Error {}
@@ -72,8 +91,8 @@ export async function findKeys(service: AdminService, given: GivenName, filter: 
   const seen = new Set<string>()
   let keys: ListedKey[] = []
   for (let page = first; ; ) {
-    keys.push(...page.keys.filter(({ key }) => !seen.has(key)))
-    for (const { key } of page.keys) seen.add(key)
+    keys.push(...page.keys.filter(key => !seen.has(exactNameOf(key))))
+    for (const key of page.keys) seen.add(exactNameOf(key))
     if (filter.largest === true) keys = keys.sort(bySize).slice(0, limit + 1)
     else if (keys.length > limit) break
     if (page.next === undefined) break
@@ -86,34 +105,82 @@ export async function findKeys(service: AdminService, given: GivenName, filter: 
 /** Reads a key in one member's copy. */
 export async function readKey(service: AdminService, given: GivenName, key: string): Promise<KeyItems> {
   const { named, target, holders } = await locate(service, given)
-  const [, { items, more }] = await askOne(service, holders, 'readKey', { ...target, key })
+  const [, { items, ...rest }] = await askOne(service, holders, 'readKey', { ...target, key })
   return {
     ...named,
     key,
     items: items.map(({ value, ...facts }) => ({ ...facts, ...(value && valueIn(value)) })),
-    more,
+    ...rest,
   }
 }
 
-/** Deletes keys on all members. `absent`: those that do not exist. */
+/** Deletes any number of keys on all members. `progressed` gets the number of those that are done. */
 export async function deleteKeys(
   service: AdminService,
   given: GivenName,
   keys: readonly string[],
-): Promise<KeyChange & { readonly absent: readonly string[] }> {
+  progressed?: (done: number) => void,
+): Promise<KeyDeletion> {
   const { named, target, holders, statuses } = await locate(service, given, true)
-  const [actor, answer] = await askOne(service, holders, 'deleteKeys', { ...target, keys })
-  return { ...changeOf(named, actor, answer, holders, statuses), absent: answer.absent }
+  const deletions: KeyDeletion[] = []
+  let done = 0
+  for (const batch of batchesOf(keys)) {
+    progressed?.(done)
+    const [actor, answer] = await askOne(service, holders, 'deleteKeys', { ...target, keys: batch })
+    deletions.push({
+      ...changeOf(named, actor, answer, holders, statuses),
+      absent: answer.absent,
+      ambiguous: answer.ambiguous ?? [],
+    })
+    done += batch.length
+  }
+  return sumOf(named, deletions)
 }
 
-/** Deletes all keys, or those that match, on all members. */
+/** What several deletes have done together. */
+export function sumOf({ kind, name }: Named, deletions: readonly KeyDeletion[]): KeyDeletion {
+  const problems = [...new Set(deletions.flatMap(one => one.problems))]
+  const ambiguous = deletions.flatMap(one => one.ambiguous ?? [])
+  return {
+    kind,
+    name,
+    deleted: deletions.reduce((sum, { deleted }) => sum + deleted, 0),
+    confirmed: problems.length === 0,
+    problems,
+    absent: deletions.flatMap(one => one.absent),
+    ...(ambiguous.length > 0 && { ambiguous }),
+  }
+}
+
+function* batchesOf(keys: readonly string[]): Iterable<string[]> {
+  for (let at = 0; at < keys.length; ) {
+    const batch: string[] = []
+    for (let bytes = 0; at < keys.length && batch.length < KEYS_MAX && bytes < BATCH_BYTES; at++) {
+      batch.push(keys[at]!)
+      bytes += Buffer.byteLength(keys[at]!)
+    }
+    yield batch
+  }
+}
+
+/** Deletes all keys, or those that match, on all members. One member deletes them. Without a pattern, the others hide theirs at once. */
 export async function clearKeys(
   service: AdminService,
   given: GivenName,
   filter: Pick<KeyFilter, 'match'>,
+  watcher: TaskWatcher,
 ): Promise<KeyChange> {
-  const { named, target, holders, statuses } = await locate(service, given, true)
-  const [actor, answer] = await askOne(service, holders, 'clearKeys', { ...target, ...filter })
+  const { named, target, holders, current, statuses } = await locate(service, given, true)
+  let hidden: Promise<unknown> | undefined
+  const begin = (actor: Member): void => {
+    watcher.begin(actor)
+    if (filter.match !== undefined || !current.includes(actor)) return
+    const others = [...current, ...service.clients].filter(({ id }) => id !== actor.id)
+    // The actor's confirmation names a member that has not responded.
+    hidden = service.ask('hideKeys', named, others).catch(() => {})
+  }
+  const [actor, answer] = await askOne(service, holders, 'clearKeys', { ...target, ...filter, task: watcher.id }, begin)
+  await hidden
   return changeOf(named, actor, answer, holders, statuses)
 }
 
@@ -141,7 +208,7 @@ async function locate(
   service: AdminService,
   { name, kind }: GivenName,
   isChange = false,
-): Promise<{ named: Named; target: KeysName; holders: Member[]; statuses: Statuses }> {
+): Promise<{ named: Named; target: KeysName; holders: Member[]; current: Member[]; statuses: Statuses }> {
   checkedRequest('keyPrefixes', { name, kind: kind ?? 'map' })
   const statuses = await service.ask('status', {})
   const found = (kind === undefined ? KINDS : [kind])
@@ -156,9 +223,28 @@ async function locate(
   }
   if (isChange && first.named.kind === 'presence')
     throw new InvalidOptionError('name', 'that of a map or of counters, because presence is read-only', name)
-  const responses = await service.ask('keyPrefixes', first.named, first.holders)
+  const [responses, probes] = await Promise.all([
+    service.ask('keyPrefixes', first.named, first.holders),
+    service.ask('progress', {}, first.holders),
+  ])
+  // Release 0.5.0 knows neither this request, nor full and exact names.
+  const current = probes.flatMap(({ member, answer }) => (answer === undefined ? [] : member))
+  const isReady = (holder: Member): boolean =>
+    statuses.some(
+      ({ member, answer }) =>
+        member === holder &&
+        answer?.state === 'ready' &&
+        copyOf(answer.shared!, first.named.kind, name)?.isReady !== false,
+    )
+  const holders = [...new Set([...current.filter(isReady), ...first.holders])]
   const prefixes = [...new Set(responses.flatMap(({ answer }) => answer ?? []))].slice(0, KEYS_MAX)
-  return { ...first, target: { ...first.named, ...(prefixes.length > 0 && { prefixes }) }, statuses }
+  return {
+    named: first.named,
+    holders,
+    current,
+    target: { ...first.named, ...(prefixes.length > 0 && { prefixes }) },
+    statuses,
+  }
 }
 
 function copyOf({ maps, presence }: SharedStatus, kind: KeyKind, name: string): Copy | undefined {

@@ -1,9 +1,12 @@
+import { EXACT } from '../../state/entries/key-names.js'
 import type { KeyContent, KeyFacts, KeyKind } from '../../state/named-keys.js'
 
 /** The most keys in one page, and in one delete. */
 export const KEYS_MAX = 1_000
 /** A longer key is shortened in a list. It would not fit on a command line. */
 export const KEY_LENGTH_MAX = 32_768
+/** The same for a name that a request may have. */
+export const NAME_LENGTH_MAX: number = KEY_LENGTH_MAX + EXACT.length
 
 /** A map, counters or presence. */
 export interface KeysName {
@@ -25,12 +28,22 @@ export interface KeyFilter {
 /** A key in a list, by the name that the application knows. */
 export interface ListedKey extends KeyFacts {
   readonly key: string
+  /** A name that means no other key, for reads and deletes. Missing if `key` is one. */
+  readonly exact?: string
+}
+
+/** A name that several keys have, with their exact names. */
+export interface AmbiguousName {
+  readonly key: string
+  readonly exact: readonly string[]
 }
 
 /** A value as members send it. */
 export interface SentValue {
   /** If JSON cannot express the value, this is a JSON string with a text for people. */
   readonly json: string
+  /** Only with such a text: the value with its structure; see `taggedJsonOf`. */
+  readonly tagged?: string
   readonly isShortened?: true
 }
 
@@ -60,15 +73,24 @@ export interface KeyQuestions {
     readonly answer: {
       readonly items: readonly (Omit<KeyContent, 'value'> & { readonly value?: SentValue })[]
       readonly more: boolean
+      readonly ambiguous?: readonly AmbiguousName[]
     }
   }
-  /** Deletes keys on all members. `absent`: those that do not exist. */
+  /** Deletes keys on all members. `absent`: those that do not exist. `ambiguous`: those that it has refused. */
   deleteKeys: {
     readonly ask: KeysName & { readonly keys: readonly string[] }
-    readonly answer: ChangeAnswer & { readonly absent: readonly string[] }
+    readonly answer: ChangeAnswer & {
+      readonly absent: readonly string[]
+      readonly ambiguous?: readonly AmbiguousName[]
+    }
   }
-  /** Deletes all keys, or those that match, on all members. */
-  clearKeys: { readonly ask: KeysName & Pick<KeyFilter, 'match'>; readonly answer: ChangeAnswer }
+  /** Deletes all keys, or those that match, on all members. `task` is for the request `progress`. */
+  clearKeys: {
+    readonly ask: KeysName & Pick<KeyFilter, 'match'> & { readonly task?: number }
+    readonly answer: ChangeAnswer
+  }
+  /** Hides all keys at once, while another member deletes them. Returns whether the member has done so. */
+  hideKeys: { readonly ask: KeysName; readonly answer: boolean }
   /** The messages of a pub/sub since the last request with this `id`. The first request, without an id, begins to collect them. */
   watchMessages: {
     readonly ask: { readonly name: string; readonly subject: string; readonly id?: number }
@@ -79,6 +101,11 @@ export interface KeyQuestions {
       readonly hasGap: boolean
     }
   }
+}
+
+/** The name by which a listed key is read or deleted. A member of release 0.5.0 lists no exact names. */
+export function exactNameOf({ key, exact = key }: ListedKey): string {
+  return exact
 }
 
 /** Puts the key with the most bytes, or the highest count, first. */

@@ -5,7 +5,7 @@ import { pollUntil } from '../../base/runtime/time-limit.js'
 import type { StreamLink, StreamListener } from '../../channel/pubsub/stream.js'
 import { decoded } from '../../state/named-keys.js'
 import { KEYS_MAX, type KeyQuestions } from './key-requests.js'
-import { sentValueOf, VALUE_BYTES_MAX } from './sent-value.js'
+import { bytesOf, sentValueOf, VALUE_BYTES_MAX } from './sent-value.js'
 
 const WATCHES_MAX = 16
 /** A request waits this long for a message. */
@@ -53,7 +53,7 @@ class Watch implements StreamListener {
     let room = VALUE_BYTES_MAX
     for (const { subject, from, value: bytes } of this.#messages.slice(0, KEYS_MAX)) {
       const message = { subject: subject.slice(0, 1_024), from, value: sentValueOf(decoded(bytes)) }
-      room -= MESSAGE_BYTES + Buffer.byteLength(message.subject + message.value.json)
+      room -= MESSAGE_BYTES + Buffer.byteLength(message.subject) + bytesOf(message.value)
       if (room < 0 && messages.length > 0) break
       messages.push(message)
       this.#bytes -= MESSAGE_BYTES + subject.length + bytes.length

@@ -5,13 +5,8 @@ import { addressOfKeys } from './views.js'
 
 /**
  * @typedef {import('../keys/key-admin.js').KeyList} KeyList
- * @typedef {import('../keys/key-requests.js').ListedKey & Spelling} ListedKey
+ * @typedef {import('../keys/key-requests.js').ListedKey} ListedKey
  * @typedef {import('./views.js').KeysName} KeysName
- */
-
-/**
- * @typedef {object} Spelling
- * @property {string} [exact] An unambiguous spelling for `get` and `delete`. Missing if `key` is one.
  */
 
 const KINDS = ['map', 'counters', 'presence']

@@ -1,10 +1,17 @@
+import { globOf, literalStartOf } from '../../base/glob.js'
+
 /** What a Keyv store puts before each key: its namespace as a JSON string. */
 const KEYV_HEAD = /^"(?:[^"\\]|\\.){0,256}"/
-const NAMESPACE_LENGTH_MAX = 256
+const PREFIX_LENGTH_MAX = 256
+/** Some applications make a store with a new prefix for each visitor. Names work without knowing those. */
+const PREFIXES_MAX = 1_000
+/** Begins a name that is a stored key as it is. */
+export const EXACT = 'stored='
 
 /**
  * Translates between stored keys and the names by which the application knows them. Keyv and rate-limiter-flexible add a prefix to
- * each key. If all stores on a table have the same one, names omit it. Otherwise a name is `prefix:key`.
+ * each key, so its *full name* is `prefix:key`. If all stores on a table have the same prefix, its *short name* omits that. Several keys
+ * can have the same name, but each has an *exact name* of its own.
  */
 export class KeyNames {
   /** Whether the keys and values are those of Keyv. */
@@ -13,10 +20,11 @@ export class KeyNames {
   readonly #prefixes = new Map<string, number>()
 
   /** Call it with 1 when a store begins to use a prefix, and with -1 when it stops. */
-  countPrefix(prefix: string, change: 1 | -1): void {
+  countPrefix(given: string, change: 1 | -1): void {
+    const prefix = given.length > PREFIX_LENGTH_MAX ? '' : given
     const stores = (this.#prefixes.get(prefix) ?? 0) + change
-    if (stores > 0) this.#prefixes.set(prefix, stores)
-    else this.#prefixes.delete(prefix)
+    if (stores <= 0) this.#prefixes.delete(prefix)
+    else if (this.#prefixes.has(prefix) || this.#prefixes.size < PREFIXES_MAX) this.#prefixes.set(prefix, stores)
   }
 
   get prefixes(): string[] {
@@ -26,45 +34,80 @@ export class KeyNames {
   /** A copy that also knows the prefixes of other members. Without them, a name could mean another key on each member. */
   with(prefixes: readonly string[]): KeyNames {
     const names = Object.assign(new KeyNames(), { isKeyv: this.isKeyv })
-    for (const prefix of [...this.prefixes, ...prefixes]) names.countPrefix(prefix, 1)
+    for (const prefix of [...prefixes, ...this.prefixes]) names.countPrefix(prefix, 1)
     return names
   }
 
+  /** The short name, or the full one if it has none. */
   nameOf(stored: string): string {
-    const whole = this.isKeyv ? withNamespace(stored) : stored
+    const full = this.#fullNameOf(stored)
     const omitted = this.#omitted
-    return whole.startsWith(omitted) ? whole.slice(omitted.length) : whole
+    return full.startsWith(omitted) ? full.slice(omitted.length) : full
   }
 
-  /** The name of a key without the prefix that it shows, so that a search for `ann*` finds `login:ann` too. Undefined if it shows none. */
-  bareNameOf(stored: string): string | undefined {
-    const whole = this.isKeyv ? withNamespace(stored) : stored
-    const omitted = this.#omitted
-    const prefix = this.prefixIn(whole)
-    if (prefix !== undefined) return whole.slice(prefix.length)
-    // The members that use its prefix are not running.
-    return omitted !== '' && !whole.startsWith(omitted) ? whole.slice(whole.indexOf(':') + 1) : undefined
+  /** Without any prefix, that is the key itself. */
+  exactNameOf(stored: string): string {
+    const isPlain = !this.isKeyv && this.#prefixes.size === Number(this.#prefixes.has(''))
+    return isPlain && !stored.startsWith(EXACT) ? stored : EXACT + stored
   }
 
-  /** The prefix with which a name or a pattern begins, including its colons. Undefined if it has none, or names omit it. */
-  prefixIn(name: string): string | undefined {
-    const known = this.#prefixes.size < 2 ? undefined : prefixesIn(name).findLast(one => this.#prefixes.has(one))
-    if (known !== undefined) return `${known}:`
-    // Keyv 6 does not tell its store the namespace.
-    return this.isKeyv && name.includes('::') ? name.slice(0, name.indexOf('::') + 2) : undefined
+  /** The stored keys with this name. `existing` returns those under which a key exists. */
+  keysOf(name: string, existing: (key: string) => string[]): string[] {
+    const exact = name.startsWith(EXACT) ? existing(name.slice(EXACT.length)) : []
+    if (exact.length > 0) return exact
+    const fullNames = [this.#omitted + name, name]
+    const keys = new Set(this.isKeyv ? fullNames.flatMap(keyvKeysOf) : fullNames)
+    return [...keys].filter(key => this.nameOf(key) === name || this.#fullNameOf(key) === name).flatMap(existing)
   }
 
-  /** All stored keys that would have this name. */
-  keysOf(name: string): string[] {
-    const wholes = [...new Set([this.#omitted + name, name])]
-    const keys = this.isKeyv ? wholes.flatMap(keyvKeysOf) : wholes
-    return keys.filter(key => this.nameOf(key) === name)
+  /**
+   * Returns a test for stored keys. A pattern matches keys without their prefixes, so that `ann*` finds `login:ann`, and `k*` does not find
+   * all of the namespace `keyv`. It matches full names if it begins with a literal prefix and its colon.
+   */
+  matcherOf(pattern: string): (stored: string) => boolean {
+    if (pattern === '*') return () => true
+    const [matches, literal, omitted] = [globOf(pattern), literalStartOf(pattern), this.#omitted]
+    // Such a pattern must not find the keys of other prefixes.
+    const selectsPrefix = this.#knownPrefixIn(literal) !== undefined || (this.isKeyv && literal.includes('::'))
+    const hasColon = literal.includes(':')
+    return stored => {
+      const full = this.#fullNameOf(stored)
+      const prefix = this.#prefixOf(stored)
+      if (prefix === '') return matches(full)
+      const isOmitted = prefix === omitted
+      if ((isOmitted ? literal.startsWith(prefix) : hasColon) && matches(full)) return true
+      return (isOmitted || !selectsPrefix) && matches(full.slice(prefix.length))
+    }
+  }
+
+  #fullNameOf(stored: string): string {
+    return this.isKeyv ? withNamespace(stored) : stored
+  }
+
+  /** With its colons. Empty if the key has none. */
+  #prefixOf(stored: string): string {
+    if (this.isKeyv) return namespaceOf(stored)
+    const mustHaveOne = this.#prefixes.size > 0 && !this.#prefixes.has('')
+    // The members that use an unknown prefix may not be running.
+    return this.#knownPrefixIn(stored) ?? (mustHaveOne ? stored.slice(0, stored.indexOf(':') + 1) : '')
+  }
+
+  #knownPrefixIn(name: string): string | undefined {
+    const known = this.#prefixes.size === 0 ? undefined : prefixesIn(name).findLast(one => this.#prefixes.has(one))
+    return known === undefined ? undefined : `${known}:`
   }
 
   get #omitted(): string {
     const [only] = this.#prefixes.size === 1 ? this.#prefixes.keys() : []
     return only ? `${only}:` : ''
   }
+}
+
+/** With its colons. Keyv 6 does not tell its store the namespace, but puts it before the key with two colons. */
+function namespaceOf(stored: string): string {
+  const [head] = KEYV_HEAD.exec(stored) ?? []
+  if (head !== '""') return head === undefined ? '' : `${head.slice(1, -1)}:`
+  return stored.includes('::') ? stored.slice(head.length, stored.indexOf('::') + 2) : ''
 }
 
 /** `namespace:key`. Keyv 5 repeats the namespace in the key, unless its option `useKeyPrefix` is false. */
@@ -76,11 +119,14 @@ function withNamespace(stored: string): string {
 }
 
 /** The reverse of {@link withNamespace}. A namespace can contain colons too. */
-function keyvKeysOf(whole: string): string[] {
-  const inNamespaces = prefixesIn(whole).flatMap(one => [`"${one}"${whole}`, `"${one}"${whole.slice(one.length + 1)}`])
-  return [whole, `""${whole}`, ...inNamespaces]
+function keyvKeysOf(full: string): string[] {
+  const inNamespaces = prefixesIn(full).flatMap(one => [`"${one}"${full}`, `"${one}"${full.slice(one.length + 1)}`])
+  return [full, `""${full}`, ...inNamespaces]
 }
 
 function prefixesIn(name: string): string[] {
-  return Array.from(name.slice(0, NAMESPACE_LENGTH_MAX + 1).matchAll(/(?<!^):/g), ({ index }) => name.slice(0, index))
+  const prefixes = []
+  for (let at = name.indexOf(':', 1); at > 0 && at <= PREFIX_LENGTH_MAX; at = name.indexOf(':', at + 1))
+    prefixes.push(name.slice(0, at))
+  return prefixes
 }

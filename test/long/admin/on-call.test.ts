@@ -4,72 +4,15 @@ import test, { type ExecutionContext } from 'ava'
 import Keyv from 'keyv'
 import Keyv6 from 'keyv6'
 import { AdminService, metricsText } from '../../../lib/admin/index.js'
-import { type Cluster, type ClusterOptionsInput, createCluster } from '../../../lib/index.js'
+import type { Cluster } from '../../../lib/index.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { ThrottlerStorageTribeline } from '../../../lib/state/nestjs-throttler.js'
 import { RateLimitStore } from '../../../lib/state/rate-limit.js'
 import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
-import { SimCluster } from '../../../lib/testing/sim-cluster.js'
-import { COMMAND_SECRET, runCommand, startCommand } from '../../helpers/simulated-commands.js'
-import { SimFolder } from '../../simulation/disk/sim-folder.js'
+import { startCommand } from '../../helpers/simulated-commands.js'
+import { Site } from './on-call-site.js'
 
 const DAY = { windowMs: 86_400_000, window: 'first-hit' } as const
-
-/** The members `a`, `b` and `c`. `open` is what the application does at its start. */
-class Site<App> extends SimCluster<Cluster> {
-  readonly apps: Record<string, App> = {}
-  readonly folders: Record<string, SimFolder> = { a: new SimFolder('a'), b: new SimFolder('b'), c: new SimFolder('c') }
-
-  constructor(open: (cluster: Cluster) => App, { persist = false, sessions = {} }: Options = {}) {
-    super({
-      seed: 1,
-      launch: async launch => {
-        const { name, runtime } = launch
-        Object.assign(runtime, { memoryLimits: { heapBytes: 2 ** 30 + 2 ** 26, processBytes: Infinity } })
-        const storage = persist ? { storage: this.folders[name]!.storageOf(launch) } : {}
-        const cluster = await createCluster({
-          name,
-          runtime,
-          secret: COMMAND_SECRET,
-          sessions: { ...sessions, ...storage },
-        })
-        this.apps[name] = open(cluster)
-        return cluster
-      },
-    })
-  }
-
-  async begin(names = ['a', 'b', 'c']): Promise<[App, App, App]> {
-    for (const name of names) this.start(name)
-    await this.runUntil(() => names.every(name => this.member(name).node?.isCopying === false), { within: 60_000 })
-    return names.map(name => this.apps[name]) as [App, App, App]
-  }
-
-  async done<T>(promise: Promise<T>): Promise<T> {
-    let isSettled = false
-    void Promise.allSettled([promise]).then(() => (isSettled = true))
-    await this.runUntil(() => isSettled, { within: 60_000 })
-    return await promise
-  }
-
-  cli(name: string, ...args: string[]): ReturnType<typeof runCommand> {
-    return runCommand(this, name, ...args)
-  }
-
-  async json(name: string, ...args: string[]) {
-    return JSON.parse((await this.cli(name, '--json', ...args)).out)
-  }
-
-  async keys(...args: string[]): Promise<string[]> {
-    const { keys } = await this.json('keys', ...args)
-    return keys.map(({ key }: { key: string }) => key)
-  }
-}
-
-interface Options {
-  readonly persist?: boolean
-  readonly sessions?: ClusterOptionsInput['sessions']
-}
 
 const loginLimiter = (cluster: Cluster, more = {}): RateLimiterTribeline =>
   new RateLimiterTribeline({ cluster, prefix: 'login', points: 1, duration: 60, blockDuration: 86_400, ...more })
@@ -251,7 +194,7 @@ test('a list of many pages has each key once, although each member has a row for
   t.deepEqual((await site.keys('hits', '--limit', '5000')).sort(), keys.toSorted())
   const { keys: largest } = await site.json('keys', 'hits', '--largest', '--limit', '3')
   t.like(largest, [{ count: 7_500 }, { count: 7_497 }, { count: 7_494 }])
-  t.like(await site.cli('keys', 'hits'), { code: 0, err: 'There are more: raise --limit, or search with --match' })
+  t.like(await site.cli('keys', 'hits'), { code: 0, err: 'There are more: raise --limit, or use --list' })
   t.like(await site.json('clear', 'hits', '--yes'), { deleted: 7_500, confirmed: true })
   for (const counters of all) t.deepEqual([...counters.entries()], [])
 })

@@ -7,6 +7,13 @@ export class MemoryTerminal implements Terminal {
   readonly printed: string[] = []
   readonly warned: string[] = []
 
+  showProgress: ((text: string) => void) | undefined
+  piped = ''
+
+  async *input(): AsyncIterable<Uint8Array> {
+    yield Buffer.from(this.piped)
+  }
+
   print(text: string): void {
     this.printed.push(text)
   }

@@ -26,25 +26,69 @@ test('a name omits the prefix if all stores have the same', t => {
   for (const [isKeyv, prefixes, stored, name] of CASES) t.is(namesWith(isKeyv, prefixes).nameOf(stored), name)
 })
 
-test('the name of each stored key leads back to it, and to no key with another name', t => {
-  const text = fc.string({ unit: fc.constantFrom('a', 'b', ':', '"', '\\'), maxLength: 5 })
+test('each name of a stored key leads back to it, and its exact name to no other key', t => {
+  const text = fc.string({ unit: fc.constantFrom('a', 'b', ':', '"', '\\', 'stored='), maxLength: 5 })
   const escaped = (namespace: string): string => JSON.stringify(namespace).slice(1, -1)
+  const storedKey = fc.tuple(text, text, fc.nat(2))
   fc.assert(
-    fc.property(
-      fc.boolean(),
-      fc.array(text, { minLength: 1, maxLength: 2 }),
-      text,
-      fc.nat(2),
-      (isKeyv, prefixes, key, form) => {
-        const names = namesWith(isKeyv, prefixes.map(escaped))
-        const [prefix = ''] = prefixes
-        const head = isKeyv && form > 0 ? JSON.stringify(prefix) : ''
-        const stored = head + (form === 2 ? `${prefix}:` : '') + key
-        const found = names.keysOf(names.nameOf(stored))
-        t.true(found.includes(stored), stored)
-        t.deepEqual([...new Set(found.map(one => names.nameOf(one)))], [names.nameOf(stored)])
-      },
-    ),
+    fc.property(fc.boolean(), fc.array(text, { maxLength: 2 }), storedKey, (isKeyv, others, [prefix, key, form]) => {
+      const head = isKeyv && form > 0 ? JSON.stringify(prefix) : ''
+      const stored = head + (form === 2 ? `${prefix}:` : '') + key
+      const [running, stopped] = [[prefix, ...others], others].map(all => namesWith(isKeyv, all.map(escaped)))
+      const onlyThis = (one: string): string[] => (one === stored ? [one] : [])
+      t.deepEqual(running!.keysOf(running!.nameOf(stored), onlyThis), [stored])
+      for (const names of [running!, stopped!]) {
+        t.deepEqual(names.keysOf(namesWith(isKeyv, []).nameOf(stored), onlyThis), [stored], 'the full name')
+        t.deepEqual(new Set(names.keysOf(names.exactNameOf(stored), one => [one])), new Set([stored]))
+      }
+    }),
     { numRuns: 1_000 },
+  )
+})
+
+const MATCHES: readonly (readonly [
+  isKeyv: boolean,
+  prefixes: string[],
+  stored: string,
+  yes: string[],
+  no: string[],
+])[] = [
+  [
+    true,
+    ['keyv'],
+    '"keyv"keyv:ann',
+    ['*', 'a*', '*nn', 'keyv:*', 'keyv:a?n', 'k\\eyv:*'],
+    ['k*', 'keyv*', '*:ann', '?eyv:*'],
+  ],
+  [true, ['keyv', 'users'], '"keyv"keyv:ann', ['a*', 'keyv:*'], ['k*', '*v:ann', 'users:*']],
+  [true, ['keyv', 'users'], '"keyv"keyv:users:7', ['u*', 'keyv:users:*'], ['users:*']],
+  [true, ['keyv'], '"users"users:ann', ['a*', 'users:*'], ['u*', 'keyv:*']],
+  [true, ['app:users'], '"app:users"app:users:7', ['7', 'app:users:*'], ['app:*']],
+  [true, [''], '""users::ann', ['a*', 'users:*', 'users::*'], ['u*', 'orders::*']],
+  [true, ['keyv'], '"keyv"keyv:2001:db8::1', ['2001*', '2001:db8::*'], ['1']],
+  [false, ['rlflx'], 'rlflx:ann', ['a*', 'rlflx:*'], ['r*']],
+  [false, ['rlflx'], 'stopped:ann', ['a*', 'stopped:*'], ['s*']],
+  [false, ['', 'rlflx'], 'ann:default', ['a*'], ['d*']],
+  [false, [], 'user:7', ['u*', '*:7'], ['7']],
+]
+
+test('a pattern matches a full name only if it begins with the prefix and its colon', t => {
+  for (const [isKeyv, prefixes, stored, yes, no] of MATCHES) {
+    const names = namesWith(isKeyv, prefixes)
+    t.deepEqual(
+      [...yes, ...no].filter(pattern => names.matcherOf(pattern)(stored)),
+      yes,
+      stored,
+    )
+  }
+})
+
+test('the known prefixes are bounded, and the keys of the others are still found', t => {
+  const names = namesWith(false, ['x'.repeat(100_000)].concat(Array.from({ length: 5_000 }, (_, at) => `visitor${at}`)))
+  t.true(names.prefixes.join().length < 20_000)
+  t.true(names.matcherOf('visitor4999:*')('visitor4999:search'))
+  t.deepEqual(
+    names.keysOf('visitor4999:search', key => [key]),
+    ['visitor4999:search'],
   )
 })
