@@ -1,6 +1,7 @@
 /**
  * Installs the package as the README says, and runs the blocks of all pages. They use the default ports and multicast, so they get
- * a network namespace of their own. Their processes end with it. With the argument `readme`, only the README's blocks run.
+ * a network namespace of their own. Their processes end with it. With the argument `readme`, only the README's blocks run, and with
+ * `deno` its program runs on Deno.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -64,8 +65,8 @@ function main(folder: string): void {
         stdio: 'inherit',
       },
     )
-  run('readme')
-  if (process.argv[2] === 'readme') return
+  run(process.argv[2] ?? 'readme')
+  if (process.argv[2] !== undefined) return
   const { devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
   execFileSync('npm', ['install', ...PACKAGES.map(name => `${name}@${devDependencies[name] ?? 'latest'}`)], {
     cwd: shop,

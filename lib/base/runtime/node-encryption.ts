@@ -54,11 +54,11 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
   /** The certificates that the server shows. To load them again takes as long as a handshake. */
   #served: SecureContextOptions | undefined
 
-  /** @throws if the certificates cannot be read, or are missing in Bun */
+  /** @throws if the certificates cannot be read, or are missing in Bun or Deno */
   constructor(network: Pick<Network, 'connect'>, security: StreamSecurity) {
-    if (security.certificates === undefined && process.versions['bun'] !== undefined) {
-      const why =
-        'given in Bun, which cannot encrypt connections with `secret` alone (no TLS-PSK): use `tls` here, on all members'
+    const withoutPsk = ['Bun', 'Deno'].find(name => name.toLowerCase() in process.versions)
+    if (security.certificates === undefined && withoutPsk !== undefined) {
+      const why = `given in ${withoutPsk}, which cannot encrypt connections with \`secret\` alone (no TLS-PSK): use \`tls\` here, on all members`
       throw new InvalidOptionError('tls', why, undefined)
     }
     this.#network = network
