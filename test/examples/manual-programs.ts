@@ -43,7 +43,8 @@ const REDIS = "redis-server --bind 127.0.0.1 --save ''"
 const ON_CALL = `import Keyv from 'keyv'
 import { KeyvTribeline } from 'tribeline/keyv'
 import { RateLimiterTribeline } from 'tribeline/rate-limiter-flexible'
-await new Keyv({ store: new KeyvTribeline({ cluster, name: 'cache' }) }).set('product:7', { name: 'Tea', price: 250 })
+const cache = new Keyv({ store: new KeyvTribeline({ cluster, name: 'cache' }) })
+await Promise.all([cache.set('product:7', { name: 'Tea', price: 250 }), cache.set('page:/search?q=green tea', '')])
 await new RateLimiterTribeline({ cluster, prefix: 'login', points: 5, duration: 60 }).block('ann_192.0.2.7', 86_400)
 setInterval(() => cluster.pubsub('events').publish('order.paid', { id: 4711, total: 250 }), 200)`
 const EXPRESS = `${codeOf('discovery.md js 1') + APP}import session, { sessionOf } from 'tribeline/express-session'\n`
@@ -61,7 +62,15 @@ const IN_HANDLER: Trial = {
 const CHAT: Trial = { program: () => codeOf('socket-io.md js 1') + VISITS + LOGIN + LOGOUT }
 const answers = (path: string, pattern: RegExp) => (): void => assert.match(curl(`localhost:8080${path}`), pattern)
 
+const TLS = { key: 'member.key', cert: 'member.crt', ca: 'ca.crt' }
+
 const TRIALS: Readonly<Record<string, Trial>> = {
+  'security.md sh 1': {
+    program: code => {
+      shell(code)
+      return SHOP.replace('secret,', `$& tls: ${JSON.stringify(TLS)},`)
+    },
+  },
   'dashboard.md js 1': {
     program: code => `${SHOP}const isAdministrator = () => true\n${code}`,
     check: answers('/admin/api/report', /"web2"/),
@@ -295,12 +304,29 @@ function tryOldMaps(code: string): void {
   assert.equal(shell('node script.mjs last').trim(), 'old')
 }
 
-function tryReadme(): void {
+/** Deno has no TLS-PSK, so the program needs certificates there, and the commands need them too. */
+function tryReadmeOnDeno(): void {
+  shell(codeOf('security.md sh 1'))
+  const flags = Object.entries(TLS)
+    .map(([name, path]) => `--tls-${name} ${path}`)
+    .join(' ')
+  writeFileSync('server.mjs', blocksOf(ROOT, 'README.md')[3]?.code ?? '')
+  const refused = shell(`CLUSTER_SECRET=${randomUUID()} deno run -A server.mjs 2>&1 || true`)
+  assert.match(refused, /Option tls must be given in Deno.*use `tls` here/)
+  tryReadme(code =>
+    code
+      .replace("group: 'shop',", `$& tls: ${JSON.stringify(TLS)},`)
+      .replaceAll('node server.mjs', 'deno run -A server.mjs')
+      .replaceAll('--group shop', `$& ${flags}`),
+  )
+}
+
+function tryReadme(adapted: (code: string) => string = String): void {
   const [glance, , , program, ...rest] = blocksOf(ROOT, 'README.md')
   // The README's first block is not run here, because it equals a block of the manual.
   assert.equal(glance?.code, codeOf('express.md js 2'))
-  writeFileSync('server.mjs', program?.code ?? '')
-  const script = rest.map(({ code }) => code).join('')
+  writeFileSync('server.mjs', adapted(program?.code ?? ''))
+  const script = rest.map(({ code }) => adapted(code)).join('')
   // `wait` fails if SIGTERM has killed the server, in place of a drain.
   const output = shell(`${script}wait $second`)
   assert.deepEqual(output.match(/^node\d: visit \d$/gm), script.match(/node\d: visit \d$/gm) ?? 'some visits')
@@ -353,6 +379,7 @@ function tryScript(page: string): void {
 }
 
 if (process.argv[2] === 'readme') tryReadme()
+else if (process.argv[2] === 'deno') tryReadmeOnDeno()
 else {
   Object.assign(process.env, { CLUSTER_SECRET: randomUUID(), SESSION_SECRET: randomUUID() })
   const postgres = await PostgresProcess.start()
