@@ -4,6 +4,7 @@ import { decodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
 import { digestOf } from './ids/history-table.js'
+import type { IdHistory } from './ids/id-history.js'
 import { PRINCIPAL } from './principal.js'
 import { clusterTimeOf, type SessionEnvironment } from './session-environment.js'
 import { type SessionWhy, whyOf } from './session-invalidation.js'
@@ -24,9 +25,10 @@ export class SessionSignals {
   #unsubscribe: (() => void) | undefined
 
   /** `watch` is called for each session, which another member may own. */
-  constructor(deps: SessionEnvironment, watch: (key: RecordKey) => void = () => {}) {
+  constructor(deps: SessionEnvironment & { readonly history?: IdHistory }, watch: (key: RecordKey) => void = () => {}) {
     this.#deps = deps
     this.#watch = watch
+    deps.history?.onUserLeft((key, user) => this.#userLeft(key, user))
   }
 
   /** Returns the signal of a stored session. All views share it, unless they have loaded a `principal` who has left the session since. */
@@ -47,8 +49,8 @@ export class SessionSignals {
     return controller
   }
 
-  /** Call it if a session has lost its user, whose name has this digest. The cache of this member may not show that. */
-  userLeft(key: RecordKey, user: string): void {
+  /** A session has lost its user, whose name has this digest. The cache of this member may not show that. */
+  #userLeft(key: RecordKey, user: string): void {
     if (this.#watched.get(key)?.user === user) this.#abort(key, 'logout')
   }
 

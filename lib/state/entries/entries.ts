@@ -38,7 +38,10 @@ export function checkEntry(key: string, value: Uint8Array): void {
 }
 
 /** What a map, counters or presence run on. */
-export interface MapEnvironment extends TableEnvironment {
+export interface MapEnvironment extends Omit<TableEnvironment, 'budget' | 'storage'> {
+  /** Only a cluster passes these two. They are opaque here, so that the internals of tables are no part of exported types. */
+  readonly budget?: object
+  readonly storage?: object | undefined
   /** Opens the topic on which members of 0.3.0 and earlier have this name. Default: there are none. */
   readonly openOldTopic?: (listener: TopicListener) => Topic
 }
@@ -95,7 +98,8 @@ export class Entries {
   #waiting = 0
 
   /** @throws {InvalidOptionError} */
-  constructor(env: MapEnvironment, given: ReplicaOptionsInput, settings: EntriesSettings) {
+  constructor(opaque: MapEnvironment, given: ReplicaOptionsInput, settings: EntriesSettings) {
+    const env = opaque as MapEnvironment & TableEnvironment
     const { owner, form, serve, listener, shape = { tailBytes: 0 }, maxSize = 0 } = settings
     const options = resolveReplicaOptions(given)
     const { openOldTopic: openTopic } = env
