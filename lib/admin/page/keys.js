@@ -90,7 +90,8 @@ function patternOf(term) {
 async function find() {
   const fields = new FormData(form)
   const [kind = '', name = ''] = names.value.split(' ')
-  const match = patternOf(String(fields.get('match')))
+  const term = String(fields.get('match'))
+  const match = patternOf(term)
   const search = ++searches
   searched = { kind, name }
   // Each arrow key in the list of names is a search, so a search adds no history entry.
@@ -99,7 +100,11 @@ async function find() {
   if ([...match].length > MATCH_LENGTH_MAX) return say('The search term is too long. Search for a part of it', true)
   say('Searching …')
   try {
-    const list = await ask('api/find-keys', { kind, name, match, largest: fields.has('largest') })
+    const request = { kind, name, match, largest: fields.has('largest') }
+    let list = await ask('api/find-keys', request)
+    // A substring never matches a namespace, so the term may be the beginning of a full name.
+    if (list.keys.length === 0 && term !== '' && match !== term)
+      list = await ask('api/find-keys', { ...request, match: `${match.slice(1, -1)}${term.includes(':') ? '' : ':'}*` })
     if (search === searches) showKeys(list)
   } catch (error) {
     if (search === searches) say(messageOf(error), true)

@@ -4,10 +4,12 @@ import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import Keyv from 'keyv'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import { type AdminPermission, AdminService, adminHandler } from '../../../lib/admin/index.js'
 import { tomcatHome } from '../../../lib/backends/tomcat/index.js'
 import type { Cluster } from '../../../lib/index.js'
+import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { loopbackGroup, multicastPort, until } from '../../helpers/loopback-cluster.js'
 
 /** The script of axe-core, which checks accessibility, including contrast. */
@@ -526,6 +528,18 @@ inBrowser('a term without wildcards finds substrings, and a pattern is sent as i
     await page.getByText('The search term is too long').waitFor()
     t.is(await page.getByRole('rowheader').count(), 0)
   }
+  t.deepEqual(faults, [])
+})
+
+inBrowser('a search finds a namespace, and a key by the full name that the list shows', async (t, browser) => {
+  const cluster = await loopbackGroup(t)('a')
+  for (const namespace of ['users', 'orders'])
+    await new Keyv({ store: new KeyvTribeline({ cluster }), namespace }).set('ann', 1)
+  const { page, faults } = await open(t, browser, cluster, { may: ALL })
+  await goTo(page, 'Keys')
+  t.deepEqual(await searchKeys(page, 'ann'), ['*ann*', 'orders:ann', 'users:ann'])
+  for (const term of ['users', 'users:', 'users:ann'])
+    t.deepEqual(await searchKeys(page, term), [`*${term}*`, 'users:ann'])
   t.deepEqual(faults, [])
 })
 
