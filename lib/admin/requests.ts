@@ -7,7 +7,6 @@ import type { RequestOutcomes } from '../web/http/requests/request-outcomes.js'
 import type { ClusterState, StartupProblem } from '../web/http/service/readiness.js'
 import type { MigrationStatus } from '../web/http/stores/migrate/migrations.js'
 import type { KeyQuestions } from './keys/key-requests.js'
-import type { Progress } from './running-tasks.js'
 
 /**
  * The requests that members send each other (`ask`), and the responses (`answer`). Each request has a name, so a member of an older
@@ -34,8 +33,12 @@ export interface AdminQuestions extends KeyQuestions {
     readonly ask: object & { readonly task?: number }
     readonly answer: { readonly sessions: number; readonly problems: readonly string[] }
   }
-  /** How far the member is with the `clearKeys` or `endAllSessions` that had this `task`. */
-  progress: { readonly ask: { readonly task?: number }; readonly answer: Progress }
+  /** How far the member is with the `clearKeys` or `endAllSessions` that had this `task`. Empty if that is not running. */
+  progress: {
+    readonly ask: { readonly task?: number }
+    /** `done`: the keys or sessions that it has removed. `share`: from 0 to 1, if that is known. */
+    readonly answer: { readonly done?: number; readonly share?: number }
+  }
   /** Begins a planned stop of the member asked. */
   drain: { readonly ask: { readonly graceMs?: number }; readonly answer: true }
   /** Changes the share of clients that the member asked takes, or of sessions if clients do not move. */

@@ -1,10 +1,6 @@
-/** How far a long task is. Empty if it is not running. */
-export interface Progress {
-  /** The keys or sessions that it has removed. */
-  readonly done?: number
-  /** From 0 to 1. Missing if that is not known. */
-  readonly share?: number
-}
+import type { AdminQuestions } from './requests.js'
+
+type Progress = AdminQuestions['progress']['answer']
 
 /** The long tasks that this member is running for commands, by the numbers that those have chosen. */
 export class RunningTasks {

@@ -58,8 +58,8 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
   constructor(network: Pick<Network, 'connect'>, security: StreamSecurity) {
     const withoutPsk = ['Bun', 'Deno'].find(name => name.toLowerCase() in process.versions)
     if (security.certificates === undefined && withoutPsk !== undefined) {
-      const why = `given in ${withoutPsk}, which cannot encrypt connections with \`secret\` alone (no TLS-PSK): use \`tls\` here, on all members`
-      throw new InvalidOptionError('tls', why, undefined)
+      const why = 'which cannot encrypt connections with `secret` alone (no TLS-PSK): use `tls` here, on all members'
+      throw new InvalidOptionError('tls', `given in ${withoutPsk}, ${why}`, undefined)
     }
     this.#network = network
     this.#security = security

@@ -4,7 +4,6 @@ import { decodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
 import { digestOf } from './ids/history-table.js'
-import type { IdHistory } from './ids/id-history.js'
 import { PRINCIPAL } from './principal.js'
 import { clusterTimeOf, type SessionEnvironment } from './session-environment.js'
 import { type SessionWhy, whyOf } from './session-invalidation.js'
@@ -17,6 +16,10 @@ interface Watched {
   deadline?: Timer | undefined
 }
 
+interface SessionSignalsDeps extends SessionEnvironment {
+  readonly history?: { onUserLeft(listener: (key: RecordKey, user: string) => void): void }
+}
+
 /** The abort signals behind `Session.signal`. It listens to the store only while there is one. */
 export class SessionSignals {
   readonly #deps: SessionEnvironment
@@ -25,7 +28,7 @@ export class SessionSignals {
   #unsubscribe: (() => void) | undefined
 
   /** `watch` is called for each session, which another member may own. */
-  constructor(deps: SessionEnvironment & { readonly history?: IdHistory }, watch: (key: RecordKey) => void = () => {}) {
+  constructor(deps: SessionSignalsDeps, watch: (key: RecordKey) => void = () => {}) {
     this.#deps = deps
     this.#watch = watch
     deps.history?.onUserLeft((key, user) => this.#userLeft(key, user))
