@@ -1,5 +1,5 @@
 import type { Endpoint, Network, Runtime } from '../base/runtime/runtime.js'
-import { TimeLimit } from '../base/runtime/time-limit.js'
+import { inTime } from '../base/runtime/time-limit.js'
 import { Warnings } from '../base/warnings.js'
 import type { ChannelOptions, MembershipOptions } from './channel-options.js'
 import { isAddress, isWildcard } from './membership/address-text.js'
@@ -7,7 +7,7 @@ import { ListedMembers } from './membership/discovery/listed-members.js'
 import { outsideAddresses } from './membership/own-address.js'
 
 /** The start waits no longer for lookups and routes. */
-const CHOICE_MS = 1_000
+export const CHOICE_MS = 1_000
 /** Each route takes a socket. */
 const ROUTES_MAX = 16
 /** The pause between two checks of a guess. */
@@ -36,15 +36,8 @@ export async function chooseAddress(
   membership: MembershipOptions,
 ): Promise<string | undefined> {
   const { known, choice } = discover(network, candidates, membership)
-  await inTime(clock, known)
+  await inTime(clock, known, CHOICE_MS)
   return choice()
-}
-
-/** Undefined if the lookups take too long. */
-export async function inTime<T>(clock: Runtime['clock'], lookups: Promise<T>): Promise<T | undefined> {
-  let limit: TimeLimit | undefined
-  const late = new Promise<undefined>(resolve => (limit = new TimeLimit(clock, CHOICE_MS, () => resolve(undefined))))
-  return await Promise.race([lookups, late]).finally(() => limit?.cancel())
 }
 
 /**

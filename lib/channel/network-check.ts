@@ -1,8 +1,9 @@
 import { ListenError } from '../base/errors.js'
 import { isProduction } from '../base/runtime/node-development.js'
 import type { Network, Runtime } from '../base/runtime/runtime.js'
+import { inTime } from '../base/runtime/time-limit.js'
 import { warn } from '../base/warnings.js'
-import { discover, inTime } from './address-choice.js'
+import { CHOICE_MS, discover } from './address-choice.js'
 import type { ChannelOptions } from './channel-options.js'
 import { isAddress, isLoopback, isWildcard, parseAddress } from './membership/address-text.js'
 import { outsideAddresses } from './membership/own-address.js'
@@ -44,7 +45,7 @@ async function isOffline(
   // So most members start without a lookup.
   if (own.length > 0 && peers.some(host => !isAddress(host) || own.includes(host))) return false
   const { known, listed, sources } = discover(network, own, membership)
-  const hasAll = (await inTime(clock, known)) === true
+  const hasAll = (await inTime(clock, known, CHOICE_MS)) === true
   if ([...sources].some(source => source !== undefined && !isLoopback(source))) return false
   if (own[0] === undefined) return !hasAll || ![...listed].every(isLoopback)
   // A bridge for containers often has its address before the real interface does.

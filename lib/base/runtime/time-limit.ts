@@ -103,3 +103,10 @@ export async function pollUntil(clock: Clock, isDone: () => boolean, timeoutMs: 
 export function endOfTurn(clock: Pick<Clock, 'soon'>): Promise<void> {
   return new Promise(resolve => clock.soon(resolve))
 }
+
+/** The result of the work, or undefined if it takes too long. */
+export async function inTime<T>(clock: Clock, work: Promise<T>, timeoutMs: number): Promise<T | undefined> {
+  let limit: TimeLimit | undefined
+  const late = new Promise<undefined>(resolve => (limit = new TimeLimit(clock, timeoutMs, () => resolve(undefined))))
+  return await Promise.race([work, late]).finally(() => limit?.cancel())
+}

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import path from 'node:path'
 import type { Timer } from '../../../../base/runtime/runtime.js'
-import { TimeLimit } from '../../../../base/runtime/time-limit.js'
+import { inTime } from '../../../../base/runtime/time-limit.js'
 import type { StorageHost, StoredTable, TableStorage } from '../../../../state/sync/table-storage.js'
 import { attempt } from '../files/file-errors.js'
 import { contentOf, type FileSystem, namesIn, syncFolderNow, withFile } from '../files/file-system.js'
@@ -60,13 +60,8 @@ export class Tables implements TableStorage {
 
   async whenSynced(): Promise<void> {
     const { clock, health } = this.#deps
-    let limit: TimeLimit | undefined
     // It must not poll, because no timer keeps a member's process alive once its sockets are closed.
-    await Promise.race([
-      Promise.all(this.#lastSyncs),
-      new Promise<void>(late => (limit = new TimeLimit(clock, LAST_SYNCS_MS, late))),
-    ])
-    limit?.cancel()
+    await inTime(clock, Promise.all(this.#lastSyncs), LAST_SYNCS_MS)
     if (this.#lastSyncs.size === 0) return
     health.warn(
       `It has not synced the journals within ${LAST_SYNCS_MS / 1_000} s. A power loss can lose the last changes`,
