@@ -14,7 +14,7 @@ import * as onKoaApps from '../../lib/web/http/koa.js'
 import type { WithLazyCluster } from '../../lib/web/http/requests/admit/after-start.js'
 import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import type { RouteCookieOptions } from '../../lib/web/http/stores/routed-request.js'
-import type { StoreOptions } from '../../lib/web/http/stores/stored-sessions.js'
+import type { StoreOptions } from '../../lib/web/http/stores/store-options.js'
 import { portWithoutTimeouts } from '../helpers/http-client.js'
 import { wantedCaching, withWantedCaching } from './wanted-caching.js'
 

@@ -3,7 +3,7 @@ import type { SessionManager } from '../../lib/sessions/session/session-manager.
 import { TribelineStore } from '../../lib/web/http/express.js'
 import { FastifySessionStore } from '../../lib/web/http/fastify.js'
 import { KoaSessionStore } from '../../lib/web/http/koa.js'
-import type { StoreOptions } from '../../lib/web/http/stores/stored-sessions.js'
+import type { StoreOptions } from '../../lib/web/http/stores/store-options.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
 import { Browser } from './adapter-suite.js'
 import { type Bag, libraries } from './session-libraries.js'

@@ -1,8 +1,13 @@
 import { processWide } from '../../base/library-copies.js'
 import type { CommitOptions } from './delta-manager-options.js'
 
-/** See `SessionWriter.commitClean`. */
-export type CommitClean = (options: CommitOptions) => boolean
+/** Lets a request skip the commit of a view without changes. */
+export interface CleanCommits {
+  /** False if that commit would write, because reading counts as a change. */
+  maySkip(options: CommitOptions): boolean
+  /** Counts a skipped commit. */
+  count(): void
+}
 
 /** By session manager. An application's own manager has no entry, so it sees each commit. */
-export const cleanCommits: WeakMap<object, CommitClean> = processWide('cleanCommits', () => new WeakMap())
+export const cleanCommits: WeakMap<object, CleanCommits> = processWide('cleanCommits', () => new WeakMap())

@@ -10,6 +10,7 @@ import type { Freshness } from '../../replication/repair/stall-fence.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'
 import type { AckLatency } from './ack-latency.js'
 import { isAttribute } from './attribute-scope.js'
+import type { CleanCommits } from './clean-commits.js'
 import { COMMIT_NAMES, type CommitOptions, checkOverride, type DeltaManagerOptions } from './delta-manager-options.js'
 import { debug, traceCommit } from './diagnostics.js'
 import { endKindOf } from './end-kind.js'
@@ -88,11 +89,9 @@ export class SessionWriter {
     return this.#commit(session, key, options)
   }
 
-  /** Takes the place of the commit of a clean view. Returns false if that commit would write, because reading counts as a change. */
-  commitClean({ detect = this.#deps.options.detect }: CommitOptions): boolean {
-    if (detect === 'get' || detect === 'all') return false
-    this.#unchanged()
-    return true
+  readonly cleanCommits: CleanCommits = {
+    maySkip: ({ detect = this.#deps.options.detect }) => detect !== 'get' && detect !== 'all',
+    count: () => this.#unchanged(),
   }
 
   invalidate(session: Session, options: InvalidateOptions): Promise<SendReceipt> | undefined {

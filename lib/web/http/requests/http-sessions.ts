@@ -2,7 +2,7 @@ import { mapLimited } from '../../../base/collections/map-limited.js'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { untilCaughtUp } from '../../../replication/repair/fresh-waits.js'
-import { type CommitClean, cleanCommits } from '../../../sessions/session/clean-commits.js'
+import { type CleanCommits, cleanCommits } from '../../../sessions/session/clean-commits.js'
 import { HistoryTable, RECENT_MS } from '../../../sessions/session/ids/history-table.js'
 import type { HistoryForHttp } from '../../../sessions/session/ids/id-history.js'
 import type { Session } from '../../../sessions/session/session.js'
@@ -37,14 +37,14 @@ export class HttpSessions {
   /** Names the member in tables that all its middleware and stores share. */
   readonly manager: SessionManager
   readonly history: HttpHistory
-  readonly commitClean: CommitClean | undefined
+  readonly cleanCommits: CleanCommits | undefined
   /** Views whose session is being loaded again, or could not be. */
   readonly #reloaded = new WeakSet<Session>()
 
   constructor(manager: SessionManager) {
     this.manager = manager
     this.history = manager.history ?? noHistory()
-    this.commitClean = cleanCommits.get(manager)
+    this.cleanCommits = cleanCommits.get(manager)
   }
 
   readonly find: SessionManager['find'] = (id, view) => this.manager.find(id, view)

@@ -21,8 +21,9 @@ import type { MigrateOptions } from './migrate/options.js'
 import { isChanged } from './migrate/store-calls.js'
 import { guarded, guardResponse } from './response-guard.js'
 import { type Caller, StoreMethods } from './store-methods.js'
+import type { LazyStoreOptions, StoreOptions } from './store-options.js'
 import { visitOf } from './store-visit.js'
-import { type LazyStoreOptions, StoredSessions, type StoreOptions } from './stored-sessions.js'
+import { StoredSessions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
 
 const Store: typeof session.Store = session.Store
@@ -90,10 +91,10 @@ export class TribelineStore extends Store {
       get: () => this.#generate,
       set: (generate: (req: Request) => void) => {
         this.#generate = req => {
-          this.#stored.arrive(visitOf(req), req.sessionID, undefined)
+          this.#stored.guards.arrive(visitOf(req), req.sessionID, undefined)
           generate.call(this, req)
           this.#guardChange(this.#guard(req, undefined))
-          if (this.#stored.mayRepeatLogout(visitOf(req))) this.#noteUnsaved(req.sessionID, nodeResponseOf(req))
+          if (this.#stored.guards.mayRepeatLogout(visitOf(req))) this.#noteUnsaved(req.sessionID, nodeResponseOf(req))
         }
       },
     })
@@ -109,7 +110,7 @@ export class TribelineStore extends Store {
   override set(sid: string, data: SessionData, callback?: Callback<[]>): void {
     const responses = [nodeResponseOf(requestOf(data))]
     this.#unsaved.delete(sid)
-    this.#stored.guardLogout(responses[0], () => currentOf(requestOf(data) as Request))
+    this.#stored.guards.guardLogout(responses[0], () => currentOf(requestOf(data) as Request))
     withCallback(callback, done =>
       this.#methods.set(sid, data, guarded(this.#stored, responses, done), this.#callerOf(sid, data)),
     )
@@ -119,7 +120,7 @@ export class TribelineStore extends Store {
   override destroy(sid: string, callback?: Callback<[]>): void {
     if (this.#unsaved.has(sid)) return withCallback(callback, done => done?.(null))
     // express-session does not say which request calls. But it has taken the session from that request.
-    const responses = this.#stored.responsesOf(sid).filter(({ req }) => !(req as { session?: object }).session)
+    const responses = this.#stored.guards.responsesOf(sid).filter(({ req }) => !(req as { session?: object }).session)
     for (const res of responses) this.#guardChange(res)
     withCallback(callback, done => this.#methods.destroy(sid, guarded(this.#stored, responses, done)))
   }
@@ -163,7 +164,7 @@ export class TribelineStore extends Store {
     const created = super.createSession(req, data)
     if (view === undefined) return created
     remember(created, view)
-    this.#stored.arrive(visitOf(req), req.sessionID, view)
+    this.#stored.guards.arrive(visitOf(req), req.sessionID, view)
     const res = this.#guard(req, view)
     visitOf(req).expires = created.cookie.expires
     visitOf(req).isPassive = isNamed(this.#passive, urlOf(req), req)
@@ -205,7 +206,7 @@ export class TribelineStore extends Store {
     const saveChanges = (): void =>
       void (req.session && isChanged(this.#stored, req.session as never) && saveEarly(req))
     if (res !== undefined) guardResponse(res, () => saveEarly(req), this.#stored.migrates ? saveChanges : undefined)
-    if (typeof req.sessionID === 'string') this.#stored.guardCookie(res, req.sessionID, view)
+    if (typeof req.sessionID === 'string') this.#stored.guards.guardCookie(res, req.sessionID, view)
     return res
   }
 
@@ -217,7 +218,7 @@ export class TribelineStore extends Store {
 
   #guardChange(res: ServerResponse | undefined): void {
     const req = res?.req as Request | undefined
-    if (req !== undefined) this.#stored.guardChange(res, visitOf(req), () => currentOf(req))
+    if (req !== undefined) this.#stored.guards.guardChange(res, visitOf(req), () => currentOf(req))
   }
 
   /** The request of a session object. Undefined if it has none. */
@@ -241,7 +242,7 @@ export class TribelineStore extends Store {
   }
 }
 
-/** See `StoredSessions.guardChange`. */
+/** See `StoreGuards.guardChange`. */
 function currentOf(req: Request): Session | null | undefined {
   return req.session ? sessionOf(req) : null
 }

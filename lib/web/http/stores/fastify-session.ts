@@ -25,9 +25,10 @@ import {
   requestOf,
 } from './fastify-session-object.js'
 import { guarded, SessionGoneError } from './response-guard.js'
+import type { LazyStoreOptions } from './store-options.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
-import { type LazyStoreOptions, type StoredData, StoredSessions } from './stored-sessions.js'
+import { type StoredData, StoredSessions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
 import { noteOwnEnds, Succession } from './succession.js'
 
@@ -77,7 +78,7 @@ function attendHandlers(): void {
     const view = carriedBy(session)
     if (attend(reply) && view !== undefined) keepAliveDuring(view, reply.raw)
     if (view === undefined) guardChange(stored, request, reply.raw)
-    else stored.arrive(visitOf(request.raw), idInCookie(session), view)
+    else stored.guards.arrive(visitOf(request.raw), idInCookie(session), view)
     const { sessionId, encryptedSessionId = '', sessionStoreId } = session
     // From 11.2 on, `regenerate` fails after any end.
     if (sessionStoreId === undefined)
@@ -85,7 +86,7 @@ function attendHandlers(): void {
     const cookies = cookiesOf(request)
     // The library replaces a cookie of an old form or secret without a save.
     if (view !== undefined && !cookies.some(value => value.endsWith(encryptedSessionId)))
-      stored.guardCookie(reply.raw, sessionId, view, idInCookie(session))
+      stored.guards.guardCookie(reply.raw, sessionId, view, idInCookie(session))
     if (view !== undefined || viewOf(session) !== undefined || isResponseOver(reply.raw)) return
     // Older releases of @fastify/session lose the view of a stored session. But its id came with the request.
     if (cookies.some(value => value.includes(sessionId))) return
@@ -94,7 +95,7 @@ function attendHandlers(): void {
   })
 }
 
-/** See `StoredSessions.guardChange`. The library also deletes a cookie whose session it has not found. */
+/** See `StoreGuards.guardChange`. The library also deletes a cookie whose session it has not found. */
 function guardChange(
   stored: StoredSessions<FastifyRequest>,
   request: FastifyRequest,
@@ -105,8 +106,8 @@ function guardChange(
   const session = current()
   const found = session ? carriedBy(session) : undefined
   const sent = session && found ? idInCookie(session) : cookiesOf(request as StoreRequest).find(isMissed)
-  stored.arrive(visit, sent, found, sent && anyKeyInCookie(sent))
-  stored.guardChange(res, visit, () => (current() ? viewIn(current()) : null))
+  stored.guards.arrive(visit, sent, found, sent && anyKeyInCookie(sent))
+  stored.guards.guardChange(res, visit, () => (current() ? viewIn(current()) : null))
 }
 
 function isMissed(cookie: string): boolean {
@@ -249,13 +250,13 @@ export class FastifySessionStore {
     const formerSid = expected?.sid === sid ? undefined : expected?.sid
     const needed = isNew ? undefined : { sid: formerSid ?? sid, view: base }
     const res = visit.reply?.raw ?? nodeResponseOf(request?.raw)
-    this.#stored.guardCookie(res, sid, base, idInCookie(data))
+    this.#stored.guards.guardCookie(res, sid, base, idInCookie(data))
     // During `regenerate` the request still has its old session.
     const old = base === undefined ? (request as StoreRequest | undefined)?.session : undefined
     const isSuccessor = viewIn(old) !== undefined
     if (old && old !== data) visit.hasAskedToEnd = true
     if (base === undefined && request !== undefined) guardChange(this.#stored, request, res)
-    else this.#stored.guardLogout(res, () => base)
+    else this.#stored.guards.guardLogout(res, () => base)
     if (isNew && old && old !== data) {
       // From 11.2 on, `regenerate` does not call `destroy` for a session that is stored nowhere.
       const isUnseen = old.sessionStoreId !== undefined && !isSuccessor && !this.#isReadOnly(request)
@@ -305,7 +306,7 @@ export class FastifySessionStore {
     const isReadOnly = this.#isReadOnly(reply?.request)
     const cookies = isReadOnly ? undefined : newIds.get(sid)
     if (cookies !== undefined) return this.#offer(this.#afterSent(cookies), () => callback?.(null))
-    const responses = reply === undefined ? this.#stored.responsesOf(sid) : [reply.raw]
+    const responses = reply === undefined ? this.#stored.guards.responsesOf(sid) : [reply.raw]
     // From 11.2 on, `regenerate` does not call this method.
     let isLogout = false
     for (const res of responses) {
@@ -356,7 +357,7 @@ export class FastifySessionStore {
   }
 
   #cookieOf(data: { readonly cookie?: unknown }): StoredCookie {
-    const { data: cookie, lifetimeMs } = this.#stored.cookieFrom(data.cookie)
+    const { data: cookie, lifetimeMs } = this.#stored.expiry.cookieFrom(data.cookie)
     // @fastify/session computes it from `expires` for every request.
     const { originalExpires: _, ...rest } = cookie
     return { data: rest, lifetimeMs }

@@ -7,9 +7,10 @@ import { debug } from '../requests/debug.js'
 import { keepAliveDuring } from '../requests/use/running-accesses.js'
 import { settle } from './callbacks.js'
 import { guarded } from './response-guard.js'
+import type { LazyStoreOptions } from './store-options.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
-import { type LazyStoreOptions, type Needed, type StoredData, StoredSessions } from './stored-sessions.js'
+import { type Needed, type StoredData, StoredSessions } from './stored-sessions.js'
 import { noteOwnEnds, Succession } from './succession.js'
 
 /** The last argument that koa-session passes to every method of a store. @internal */
@@ -84,13 +85,13 @@ export class KoaSessionStore {
       throw error
     }
     endTrace?.()
-    this.#stored.arrive(visit, key, view)
+    this.#stored.guards.arrive(visit, key, view)
     if (view === undefined) return undefined
     remember(visit, key, view)
     visit.id = key
     const { res } = (ctx ?? {}) as Partial<Context>
     if (res !== undefined) keepAliveDuring(view, res)
-    const { expires, originalMaxAge } = this.#stored.cookieOf(view) ?? {}
+    const { expires, originalMaxAge } = this.#stored.expiry.cookieOf(view) ?? {}
     const data = this.#stored.attributesOf(view)
     view.touch()
     if (typeof originalMaxAge !== 'number') return Object.assign(data, { _session: true })
@@ -108,9 +109,9 @@ export class KoaSessionStore {
     if (visit.arrival === undefined && debug.enabled) debug('no session: koa-session has found no valid cookie')
     // A session that this request did not load is new, so no other member can have it.
     const needed = base !== undefined || ctx === undefined ? { sid: key, view: base } : undefined
-    this.#stored.guardCookie(res, key, base)
-    if (base === undefined) this.#stored.guardChange(res, visit, () => visit.views?.get(key))
-    else this.#stored.guardLogout(res, () => base)
+    this.#stored.guards.guardCookie(res, key, base)
+    if (base === undefined) this.#stored.guards.guardChange(res, visit, () => visit.views?.get(key))
+    else this.#stored.guards.guardLogout(res, () => base)
     await this.#write(ctx, needed, () => {
       const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
@@ -133,7 +134,7 @@ export class KoaSessionStore {
     visit.hasAskedToEnd = true
     const { res, session } = (ctx ?? {}) as { res?: Context['res']; session?: KoaSession | null }
     const loaded = visit.views?.get(key)
-    this.#stored.guardChange(res, visit, () => null)
+    this.#stored.guards.guardChange(res, visit, () => null)
     // The session of a new visitor is stored nowhere. Loading it would fail while one of its owners hangs.
     if (visit.views === undefined && session?.externalKey === key && !isReadOnly) return
     // Passport logs out by saving the session without its user, and regenerating it.

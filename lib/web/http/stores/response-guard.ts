@@ -27,7 +27,8 @@ type Callback = (error?: unknown) => void
 /** `hasFailed`: whether the last write of the request was dropped. */
 type GetChange = (hasFailed: boolean) => CookieChange | undefined
 
-interface FailureCounter {
+/** Counts the failed writes that stand for status 503. */
+export interface FailureCounter {
   countFailure(symptom: 'write_failed', error: unknown): boolean
 }
 
@@ -90,7 +91,7 @@ export function whenResponding(res: ServerResponse | undefined, run: () => void)
   guard.waiting = [...(guard.waiting ?? []), run]
 }
 
-/** See `StoredSessions.guardCookie`. */
+/** See `StoreGuards.guardCookie`. */
 export function guardCookie(
   res: ServerResponse | undefined,
   sid: string,
@@ -110,12 +111,12 @@ export function hasSessionId(res: Guarded, cookie: string): boolean {
   return res[GUARD]?.cookies.some(({ ids }) => testFor(ids)(cookie)) === true
 }
 
-/** See `StoredSessions.guardChange`. */
+/** See `StoreGuards.guardChange`. */
 export function guardChange(res: ServerResponse | undefined, getChange: GetChange): void {
   if (res !== undefined && !res.headersSent) guardOf(res).getChange = getChange
 }
 
-/** See `StoredSessions.guardLogout`. The library gets no error, because a login by `regenerate` makes the same calls. */
+/** See `StoreGuards.guardLogout`. The library gets no error, because a login by `regenerate` makes the same calls. */
 export function guardLogout(stored: FailureCounter, res: ServerResponse, isUnstored: () => boolean): void {
   if (isResponseOver(res)) return
   const guard = guardOf(res)

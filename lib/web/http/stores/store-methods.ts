@@ -39,7 +39,7 @@ export class StoreMethods<Data extends object> {
       callback,
       migration => setInOldStore(stored, migration, sid, fields, saving()),
       () => {
-        const { view, receipt } = stored.save(sid, fields, stored.cookieFrom(fields?.cookie, true), saving())
+        const { view, receipt } = stored.save(sid, fields, stored.expiry.cookieFrom(fields?.cookie, true), saving())
         if (view !== undefined) remember(data, view)
         return receipt
       },
@@ -66,7 +66,7 @@ export class StoreMethods<Data extends object> {
       if (view === undefined || (base !== undefined && base.key !== view.key) || isPassive === true) return undefined
       const { cookie } = (data ?? {}) as StoredData
       if (cookie === undefined) view.touch()
-      else stored.touch(view, stored.cookieFrom(cookie, true), isReadOnly)
+      else stored.touch(view, stored.expiry.cookieFrom(cookie, true), isReadOnly)
       return touchInOldStore(stored, sid)
     })
   }

@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { processWide } from '../../../base/library-copies.js'
 import type { Session } from '../../../sessions/session/session.js'
 
-/** How a request has got its session; see `StoredSessions.arrive`. */
+/** How a request has got its session; see `StoreGuards.arrive`. */
 interface Arrival {
   /** By `HistoryTable.now`. */
   readonly atMs: number

@@ -1,61 +1,32 @@
-import type { ServerResponse } from 'node:http'
 import { LRUCache } from 'lru-cache'
-import type { Lazy } from '../../../base/collections/lazy.js'
 import { upTo } from '../../../base/collections/up-to.js'
-import {
-  InvalidOptionError,
-  SessionInvalidError,
-  SessionReadOnlyError,
-  SessionUnavailableError,
-} from '../../../base/errors.js'
-import { checkNames, pick } from '../../../base/options.js'
+import { SessionInvalidError, SessionReadOnlyError, SessionUnavailableError } from '../../../base/errors.js'
 import { encodeText } from '../../../channel/wire/text.js'
-import { encodeValue } from '../../../channel/wire/value-codec.js'
-import { type AttributeScopeOptions, scopeOf } from '../../../sessions/session/attribute-scope.js'
-import { type CommitOptions, overridesOf } from '../../../sessions/session/delta-manager-options.js'
+import { scopeOf } from '../../../sessions/session/attribute-scope.js'
+import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
 import { endKindOf, markEnd } from '../../../sessions/session/end-kind.js'
 import { digestOf, FORMER_ID } from '../../../sessions/session/ids/history-table.js'
 import type { Session } from '../../../sessions/session/session.js'
-import type { CreateSessionOptions, SessionManager, ViewOptions } from '../../../sessions/session/session-manager.js'
+import type { CreateSessionOptions, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
-import { type UnstoredEnds, unstoredEnds } from '../../../sessions/session/unstored-ends.js'
 import { keepFromUnsigned } from '../cookies/tomcat-cookie.js'
 import { AfterStart, startFailed } from '../requests/admit/after-start.js'
-import { DerivedLogins, PRINCIPAL_OF, type PrincipalOf } from '../requests/commit/derived-logins.js'
+import { DerivedLogins } from '../requests/commit/derived-logins.js'
 import { hasChanges } from '../requests/commit/request-writes.js'
-import { debug } from '../requests/debug.js'
 import { HttpSessions } from '../requests/http-sessions.js'
 import { countStale, countUnavailable, type UnavailableCause } from '../requests/request-outcomes.js'
-import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
+import { isNamed, type RequestTest } from '../requests/request-test.js'
 import type { SessionHost } from '../requests/session-host.js'
 import { refuseTomcat } from '../requests/tomcat-routing.js'
-import { type RunningUse, responsesUsing, runningUses } from '../requests/use/running-accesses.js'
+import { type RunningUse, runningUses } from '../requests/use/running-accesses.js'
+import { CookieExpiry } from './cookie-expiry.js'
 import { Migration } from './migrate/migration.js'
 import { checkMigrate, type MigrateOptions } from './migrate/options.js'
-import { guardChange, guardCookie, guardLogout } from './response-guard.js'
-import { callingVisit, type StoreVisit, visitOf } from './store-visit.js'
+import { StoreGuards } from './store-guards.js'
+import { checkStoreOptions, type LazyStoreOptions, notCluster } from './store-options.js'
+import { callingVisit } from './store-visit.js'
 import type { StoredCookie } from './stored-cookie.js'
-import {
-  ageOf,
-  COOKIE,
-  type CookieData,
-  cookieFrom,
-  expiryOf,
-  hasRunOut,
-  type IdleTimeouts,
-  isOver,
-  onOwnClock,
-  onSharedClock,
-  sameButExpiry,
-  setIdleTimeout,
-  shownExpiry,
-  storedCookieOf,
-} from './stored-cookie.js'
-
-/** A new expiry is sent to the other members only if it moved by more than this share of the lifetime. */
-const TOUCH_SHARE = 1 / 20
-const TOUCH_MAX_MS = 60_000
 
 /** How many ended sessions are remembered with their last write, for responses that still have to name it. */
 const ENDED_MAX = 1_000
@@ -67,42 +38,6 @@ const LOGIN_DROPPED =
 /** For a touch: writes the cookie, but not attributes that a handler changed in place. */
 const SILENT: CommitOptions = { ack: 'none', detect: 'set' }
 
-/**
- * Options of the stores. Pass `cluster`, or only its session manager as `sessions`. `detect`, `merge`, `application`
- * and `shared` replace the value in `sessions` of the cluster. `R` is the type of a request.
- */
-// biome-ignore lint/suspicious/noExplicitAny: options that name no request are for every store.
-export interface StoreOptions<R = any> extends Pick<CommitOptions, 'detect' | 'merge'>, AttributeScopeOptions {
-  /** The cluster that holds the sessions. */
-  readonly cluster?: SessionHost
-  /** The session manager, in place of `cluster`. */
-  readonly sessions?: SessionManager
-  /** Put before each session id, so that several applications can share one cluster. Default: none. */
-  readonly prefix?: string
-  /** Seconds without access after which a session whose cookie has no `maxAge` ends. Default: `maxInactiveInterval`. */
-  readonly ttl?: number
-  /** Seconds without access after which a session ends, even if its cookie lasts longer. Default: no such limit. */
-  readonly maxInactiveInterval?: number
-  /** Seconds after which a new session ends, even if it is used; 0: never. Default: `sessions.maxLifetime`. */
-  readonly maxLifetime?: number
-  /** Milliseconds by which an access must move the expiry to be written. Default: 5 % of the lifetime, at most 60,000. */
-  readonly touchAfterMs?: number
-  /**
-   * Requests that may read the session but not change it: all (`true`), those whose path matches a pattern, or those
-   * for which a function returns true. If such a request changed the session, the store writes nothing and fails with a
-   * {@link SessionReadOnlyError}. The request still counts as an access to the session. Default: none.
-   */
-  readonly readOnly?: RequestTest<R>
-  /** Finds the user in the attributes of a session, as for `clusterSession`. Default: Passport's user. */
-  readonly principalOf?: PrincipalOf
-}
-
-/** These options, with a cluster that may still be starting. */
-export type LazyStoreOptions<R> = Omit<StoreOptions<R>, 'cluster'> & {
-  /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Calls wait for its start. */
-  readonly cluster?: Lazy<SessionHost>
-}
-
 /** What a store has when its cluster has started. */
 interface Started {
   readonly sessions: HttpSessions
@@ -110,22 +45,6 @@ interface Started {
   readonly logins: DerivedLogins
   readonly migration: Migration | undefined
 }
-
-const NAMES: readonly string[] = Object.keys({
-  cluster: true,
-  sessions: true,
-  prefix: true,
-  ttl: true,
-  maxInactiveInterval: true,
-  maxLifetime: true,
-  touchAfterMs: true,
-  readOnly: true,
-  principalOf: true,
-  detect: true,
-  merge: true,
-  application: true,
-  shared: true,
-} satisfies Record<keyof StoreOptions, true>)
 
 /** The data that a session library keeps for a session: its attributes, and `cookie`. */
 export type StoredData = Record<string, unknown>
@@ -168,9 +87,9 @@ export class StoredSessions<R = never> {
   readonly start: AfterStart<Started, Pick<SessionHost, 'sessions' | 'users'>>
   /** Whether there is a {@link migration} after the start. */
   readonly migrates: boolean
+  readonly guards: StoreGuards = new StoreGuards(this)
+  readonly expiry: CookieExpiry
   readonly #prefix: string
-  readonly #timeouts: IdleTimeouts
-  readonly #touchAfterMs: number | undefined
   readonly #view: ViewOptions | undefined
   readonly #start: CreateSessionOptions
   readonly #send: CommitOptions
@@ -195,26 +114,10 @@ export class StoredSessions<R = never> {
   ) {
     checkMigrate(migrate)
     this.migrates = migrate !== undefined
-    if (typeof options === 'function') throw notCluster(undefined)
-    // `users` is there if the options are a cluster.
-    const host = options?.sessions === undefined ? options?.cluster : (options as unknown as SessionHost)
-    if (host === undefined) throw notCluster(host)
-    // A cluster itself is accepted too, because it has a property `sessions`.
-    if (Object.getPrototypeOf(options) === Object.prototype) checkNames(options, NAMES)
-    const { prefix = '', ttl, maxInactiveInterval, touchAfterMs, detect, merge } = options
-    if (typeof prefix !== 'string') throw new InvalidOptionError('prefix', 'a text', prefix)
-    this.#timeouts = { ttl, maxInactiveInterval }
-    for (const [name, seconds] of Object.entries(this.#timeouts))
-      if (seconds !== undefined && !(seconds > 0))
-        throw new InvalidOptionError(name, 'a positive number of seconds', seconds)
-    if (touchAfterMs !== undefined && !(touchAfterMs >= 0)) {
-      throw new InvalidOptionError('touchAfterMs', 'milliseconds, 0 or more', touchAfterMs)
-    }
-    const { maxLifetime, ...send } = overridesOf({ detect, merge, maxLifetime: options.maxLifetime })
-    pick({ readOnly: REQUEST_TEST, principalOf: PRINCIPAL_OF }, options)
+    const { host, prefix, timeouts, maxLifetime, send } = checkStoreOptions(options)
+    this.expiry = new CookieExpiry(() => this.sessions, timeouts, options.touchAfterMs)
     this.#readOnly = options.readOnly ?? false
     this.#prefix = prefix
-    this.#touchAfterMs = touchAfterMs
     const scope = scopeOf(options)
     this.#view = scope === undefined ? undefined : { scope }
     this.#start = { ...this.#view, ...(maxLifetime === undefined ? {} : { maxLifetime }), deferred: true }
@@ -225,8 +128,8 @@ export class StoredSessions<R = never> {
       refuseTomcat(cluster.sessions)
       const logins = new DerivedLogins(cluster, options.principalOf, this.#view)
       const sessions = new HttpSessions(cluster.sessions)
-      const timeouts = { ttl, maxInactiveInterval, hasPassive }
-      const application = { sessions, logins, prefix, timeouts, view: this.#view, create: this.#begin.bind(this) }
+      const create = this.#begin.bind(this)
+      const application = { sessions, logins, prefix, timeouts: { ...timeouts, hasPassive }, view: this.#view, create }
       const migration = migrate && Migration.start(migrate, application)
       return { sessions, users: cluster.users, logins, migration }
     })
@@ -324,109 +227,11 @@ export class StoredSessions<R = never> {
     return this.migration?.load(this.idOf(sid)).then(find) ?? find()
   }
 
-  /** The running responses whose requests have loaded this session. */
-  responsesOf(sid: string): ServerResponse[] {
-    return responsesUsing(this.idOf(sid))
-  }
-
-  /** Call it if the session library may send a cookie with this id, or with its `encoded` form. `view`: the loaded session. */
-  guardCookie(res: ServerResponse | undefined, sid: string, view: Session | undefined, encoded?: string): void {
-    const isOutdated = (): boolean =>
-      view !== undefined && (!view.isValid || view.isRenamed || this.sessions.isOutdated(view))
-    guardCookie(res, sid, isOutdated, encoded)
-  }
-
-  /**
-   * Call it when a request gets its session. `sentId`: the id in its cookie, if that has a valid signature. `view`: what was found.
-   * `sid`: the id that the store was asked for.
-   */
-  arrive(
-    visit: StoreVisit,
-    sentId: string | undefined,
-    view: Session | undefined,
-    sid: string | undefined = sentId,
-  ): void {
-    if (visit.arrival !== undefined) return
-    if (view === undefined && debug.enabled)
-      debug('no session: %s', sentId ? 'it has ended or is unknown' : 'the session library has found no valid cookie')
-    const [principal, user] = [view?.principal, view && this.logins.namedIn(view.pendingDelta)]
-    const id = view?.id ?? (sid && this.idOf(sid))
-    visit.arrival = { id, atMs: this.start.now?.sessions.history.table.now() ?? 0, sentId, principal, user }
-  }
-
-  /**
-   * Call it if the response may replace or delete the cookie, so that it does not undo a later login. `current` returns the view of the
-   * request's session if that is stored, or null if the request has no session any more.
-   */
-  guardChange(res: ServerResponse | undefined, visit: StoreVisit, current: () => Session | null | undefined): void {
-    this.guardLogout(res, current)
-    guardChange(res, hasFailed => {
-      if (this.start.now === undefined) return undefined
-      const { sessions } = this.start.now
-      const { history } = sessions
-      const { atMs = history.table.now(), sentId, principal: before } = visit.arrival ?? {}
-      const view = current()
-      const keptNothing = visit.hasKeptNothing === true
-      // A logout or a login in another request can end a new session before its cookie has left.
-      const isLost = view?.isNew === true && view.key !== undefined && !view.isInvalidated && sessions.isOutdated(view)
-      // If the new session was refused, a parallel request may have given the client a cookie that works.
-      const isRefused =
-        view !== null &&
-        (hasFailed ? view?.key === undefined || !view.isValid : visit.hasDeletedCookie === true && !isStored(view))
-      const isEmptied = keptNothing && view?.isValid === true && view.names().length === 0
-      return {
-        history,
-        atMs,
-        sentId,
-        before,
-        after: this.#userOf(view),
-        isMeant: view === null || (visit.hasAskedToEnd === true && !keptNothing),
-        isVoid: isLost || isRefused || isEmptied || this.#isUnstoredLogout(visit, view),
-        withhold() {
-          history.withheldCookies++
-          if (view) sessions.discard(view)
-        },
-      }
-    })
-  }
-
-  /** Call it before a write, so that the response confirms no logout that a restart could undo. `current`: as for `guardChange`. */
-  guardLogout(res: ServerResponse | undefined, current: () => Session | null | undefined): void {
-    if (res?.req !== undefined) guardLogout(this, res, () => this.#isUnstoredLogout(visitOf(res.req), current()))
-  }
-
-  /** Whether a request came with a session whose end is not stored. */
-  mayRepeatLogout({ arrival }: StoreVisit): boolean {
-    return arrival?.id !== undefined && this.#unstored?.has(arrival.id) === true
-  }
-
-  get #unstored(): UnstoredEnds | undefined {
-    return this.start.now && unstoredEnds.get(this.sessions.manager)
-  }
-
-  #isUnstoredLogout({ arrival, hasAskedToEnd = false }: StoreVisit, session: Session | null | undefined): boolean {
-    const unstored = this.#unstored
-    if (!arrival?.id || unstored?.has(arrival.id) !== true) return false
-    return unstored.isLogout(arrival.id, {
-      session,
-      hadUser: (arrival.principal ?? arrival.user) !== undefined,
-      hasUser: this.#userOf(session) !== undefined,
-      hasAskedToEnd: hasAskedToEnd || session === null,
-    })
-  }
-
-  #userOf(view: Session | null | undefined): string | undefined {
-    if (!view) return undefined
-    // The application may have called `login` with another view of its new session.
-    return this.logins.userOf(view) ?? (view.isNew ? this.sessions.history.principalOf(view) : undefined)
-  }
-
   /** A view of the session. Undefined if it does not exist or has expired. */
   find(sid: string): Session | undefined {
     if (typeof sid !== 'string') return undefined
     const view = this.sessions.find(this.idOf(sid), this.#view)
-    const lifetimeMs = view === undefined ? null : (storedCookieOf(view)?.lifetimeMs ?? null)
-    return lifetimeMs !== null && (view?.idleMs ?? 0) >= lifetimeMs + this.#slackMs(lifetimeMs) ? undefined : view
+    return view === undefined || this.expiry.hasExpired(view) ? undefined : view
   }
 
   /** The view, if it belongs to the session with this id. It does not if an application copied it to another id. */
@@ -457,7 +262,7 @@ export class StoredSessions<R = never> {
   changedView(sid: string, data: StoredData, cookie: StoredCookie, saving: Saving): Session | undefined {
     const { base, isSuccessor, formerSid } = saving
     const old = base ?? this.find(sid)
-    if (this.#isToEnd(old, cookie)) return undefined
+    if (this.expiry.isToEnd(old, cookie)) return undefined
     const view = old ?? this.#begin(this.idOf(sid))
     if (old === undefined && isSuccessor) markSuccessor(view)
     if (formerSid !== undefined) view.setReserved(FORMER_ID, encodeText(digestOf(this.idOf(formerSid))))
@@ -520,12 +325,12 @@ export class StoredSessions<R = never> {
   /** Marks the session as accessed. Writes its cookie only if the expiry has moved far enough and the request may write. */
   touch(view: Session, cookie: StoredCookie, isReadOnly = false): void {
     if (isReadOnly) return view.touch()
-    if (this.#isToEnd(view, cookie)) {
+    if (this.expiry.isToEnd(view, cookie)) {
       view.invalidate()
       return
     }
     view.touch()
-    if (this.#setCookie(view, cookie, false)) this.sessions.commit(view, SILENT)
+    if (this.expiry.store(view, cookie, false)) this.sessions.commit(view, SILENT)
   }
 
   /** Checks that nothing has changed, and returns the session. */
@@ -533,7 +338,7 @@ export class StoredSessions<R = never> {
     const view = base ?? this.find(sid)
     view?.pendingDelta.putAll(data, 'cookie', this.#isOwnName)
     const isChanged = view === undefined ? hasAttributes(data) : view.pendingDelta.writes('modified').size > 0
-    if (isChanged || this.#isToEnd(view, cookie)) throw new SessionReadOnlyError(sid)
+    if (isChanged || this.expiry.isToEnd(view, cookie)) throw new SessionReadOnlyError(sid)
     if (isPassive !== true) view?.touch()
     return view
   }
@@ -572,50 +377,13 @@ export class StoredSessions<R = never> {
     if (view.isInvalidated) throw new SessionInvalidError(view.id)
     view.pendingDelta.putAll(data, 'cookie', this.#isOwnName)
     // With `resave`, a poll saves a new expiry and nothing else. Writing that would extend the session.
-    if (isPassive && !hasChanges(view) && sameButExpiry(this.#knownCookie(view)?.data ?? {}, cookie.data)) return
-    this.#setCookie(view, cookie, view.key === undefined)
-  }
-
-  /** Whether the application set the cookie's expiry to the past in order to end the session. */
-  #isToEnd(view: Session | undefined, cookie: StoredCookie): boolean {
-    return isOver(cookie) && !hasRunOut(cookie, view === undefined ? undefined : this.#knownCookie(view))
-  }
-
-  /** Stores the cookie if more than its expiry differs, or the expiry differs much. Returns whether it did. */
-  #setCookie(view: Session, cookie: StoredCookie, always: boolean): boolean {
-    const stored = this.#knownCookie(view)
-    // The cookie expired while the request was running. The request is an access to the session, so keep the stored cookie.
-    if (isOver(cookie)) return false
-    const apart = Math.abs(expiryOf(cookie.data) - expiryOf(stored?.data))
-    const near = apart <= this.#slackMs(ageOf(cookie))
-    if (!always && stored !== undefined && near && sameButExpiry(stored.data, cookie.data)) return false
-    setIdleTimeout(view, cookie.lifetimeMs, this.#timeouts, this.sessions)
-    view.setReserved(COOKIE, encodeValue(onSharedClock(cookie, this.#aheadMs())))
-    return true
-  }
-
-  #knownCookie(view: Session): StoredCookie | undefined {
-    const stored = storedCookieOf(view)
-    return stored?.endsAtMs === undefined ? stored : onOwnClock(stored, this.#aheadMs())
-  }
-
-  /** How many milliseconds this host's clock is ahead of the clock that all members share. */
-  #aheadMs(): number {
-    return this.sessions.wallMs() - this.sessions.clusterMs()
-  }
-
-  /** By how many milliseconds the stored expiry may be too early, because smaller moves are not written. */
-  #slackMs(lifetimeMs: number): number {
-    return this.#touchAfterMs ?? Math.min(TOUCH_MAX_MS, lifetimeMs * TOUCH_SHARE)
-  }
-
-  cookieFrom(cookie: unknown, isChecked = false): StoredCookie {
-    return cookieFrom(cookie, this.sessions.wallMs(), isChecked)
+    if (isPassive && !hasChanges(view) && this.expiry.isOnlyRenewed(view, cookie)) return
+    this.expiry.store(view, cookie, view.key === undefined)
   }
 
   dataOf(view: Session): StoredData {
     const data = this.attributesOf(view)
-    data.cookie = { ...(this.cookieOf(view) ?? NO_COOKIE) }
+    data.cookie = { ...(this.expiry.cookieOf(view) ?? NO_COOKIE) }
     return data
   }
 
@@ -627,26 +395,6 @@ export class StoredSessions<R = never> {
     })
     return data
   }
-
-  /** The cookie to show to a session library. Undefined if none is stored. */
-  cookieOf(view: Session): CookieData | undefined {
-    const stored = this.#knownCookie(view)
-    if (stored === undefined || !(stored.data.expires instanceof Date)) return stored?.data
-    const use = {
-      wallMs: this.sessions.wallMs(),
-      idleMs: view.idleMs,
-      slackMs: this.#slackMs(ageOf(stored)),
-    }
-    return { ...stored.data, expires: shownExpiry(stored.data, use) }
-  }
-}
-
-function isStored(view: Session | undefined): boolean {
-  return view?.key !== undefined && !view.isInvalidated
-}
-
-function notCluster(given: unknown): InvalidOptionError {
-  return new InvalidOptionError('cluster', 'a cluster (or give sessions)', given)
 }
 
 /** express-session's default cookie. */

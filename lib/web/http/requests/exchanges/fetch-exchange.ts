@@ -93,7 +93,8 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
   /** As `admit`, for each of several calls that serve the same request. A call that proceeds must {@link finish}. */
   enter(): Admission | Promise<Admission> {
     this.#calls++
-    this.areHeadersSent = this.areCookiesFinal = false
+    this.areHeadersSent = false
+    if (this.stage === 'final') this.stage = 'taken'
     if (this.#admission !== undefined) startUse(this)
     this.#admission ??= this.admit()
     return this.#admission
@@ -104,7 +105,8 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     this.#calls = Math.max(0, this.#calls - 1)
     if (this.#calls === 0) endUse(this)
     const cookies = await new Promise<readonly string[]>(resolve => this.conclude(resolve))
-    this.areHeadersSent = this.areCookiesFinal = this.#calls === 0
+    this.areHeadersSent = this.#calls === 0
+    this.stage = this.areHeadersSent ? 'final' : 'taken'
     if (this.privateCookies !== undefined) this.guardLater(this.privateCookies)
     return cookies
   }

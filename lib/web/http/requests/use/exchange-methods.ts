@@ -144,7 +144,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   /** See {@link RequestSession.save}. Writes at once, unless the member is still catching up after a pause of the process. */
   save(session: Session): Promise<SendReceipt | undefined> {
     const { gate } = this
-    const isLast = this.hasTakenCookies
+    const isLast = this.stage !== 'open'
     const saved = this.writes.runWhenFresh(session, () => {
       if (!this.cookies.isSuperseded(session)) return gate.logins.commit(session, { ...gate.send, storeEmpty: true })
       return gate.sessions.discard(session)

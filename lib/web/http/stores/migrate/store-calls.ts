@@ -58,7 +58,7 @@ export async function setInOldStore(
   // Streams and `resave` save without a change. That must not overwrite what a server of step 0 has written meanwhile.
   if (saving.isReadOnly || (saving.base !== undefined && !isChanged(stored, data)))
     return saving.isPassive === true ? undefined : void (await touchInOldStore(stored, sid))
-  const view = stored.changedView(sid, data, stored.cookieFrom(data.cookie, true), saving)
+  const view = stored.changedView(sid, data, stored.expiry.cookieFrom(data.cookie, true), saving)
   if (view === undefined) return void (await migration.delete(stored.idOf(sid)))
   remember(data, view)
   await migration.write(view)
@@ -82,5 +82,5 @@ export function isChanged(stored: Stored, data: StoredData): boolean {
     // The save reports the value that cannot be encoded.
     return true
   }
-  return !sameButExpiry(storedCookieOf(view)?.data ?? {}, stored.cookieFrom(data.cookie, true).data)
+  return !sameButExpiry(storedCookieOf(view)?.data ?? {}, stored.expiry.cookieFrom(data.cookie, true).data)
 }
