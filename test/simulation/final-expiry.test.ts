@@ -123,3 +123,22 @@ test('a host whose clock is an hour ahead serves the sessions that it has copied
   await sim.run(3_000)
   t.truthy(find('c1', id))
 })
+
+test('a suspension that a member learns of late is no idle time for the sessions that it has served since', async t => {
+  const { sim, begin, find, servers, readFor } = await twoHosts()
+  const earlier = begin('a1')
+  await sim.run(1_500)
+  sim.suspend('a1')
+  sim.partition(['a1'], ['b1'])
+  await sim.run(3 * TIMEOUT_MS)
+  sim.wake('a1')
+  await sim.run(8_000)
+  const later = begin('a1')
+  await sim.run(1_000)
+  // Only the other host can confirm that the wall clock was not just set.
+  sim.heal()
+  await sim.run(8_000)
+  await readFor(TIMEOUT_MS, 'a1', [later])
+  t.truthy(find('b1', later))
+  t.deepEqual(await servers([earlier]), [])
+})

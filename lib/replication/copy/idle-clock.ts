@@ -15,14 +15,19 @@ interface Clocks {
  */
 export class IdleClock {
   readonly #clocks: Clocks
+  readonly #onStep: (afterMs: number, stepMs: number) => void
   #suspendedMs = 0
   /** By how much the wall clock has jumped ahead without the group's time, which follows only after a real suspension. */
   #unconfirmedMs = 0
+  /** When it last did so, by this clock. */
+  #jumpedAtMs = 0
   /** How far the group's time was ahead of the monotonic clock when it was last read. */
   #clusterAheadMs = Infinity
 
-  constructor(clocks: Clocks) {
+  /** `onStep`: a suspension is confirmed late, so all times after `afterMs` that were read from this clock are `stepMs` too early. */
+  constructor(clocks: Clocks, onStep: (afterMs: number, stepMs: number) => void) {
     this.#clocks = clocks
+    this.#onStep = onStep
   }
 
   now(): number {
@@ -38,7 +43,9 @@ export class IdleClock {
 
   /** Call it with the part of a stall that only the wall clock shows. */
   jumped(ms: number): void {
-    if (ms > 0) this.#unconfirmedMs += ms
+    if (ms <= 0) return
+    this.#unconfirmedMs += ms
+    this.#jumpedAtMs = this.#clocks.monotonic() + this.#suspendedMs
   }
 
   tick(): void {
@@ -48,6 +55,8 @@ export class IdleClock {
     if (stepMs < STEP_MIN_MS) return
     this.#suspendedMs += stepMs
     this.#unconfirmedMs -= stepMs
+    this.#onStep(this.#jumpedAtMs, stepMs)
+    this.#jumpedAtMs += stepMs
   }
 }
 

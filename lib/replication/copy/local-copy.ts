@@ -214,7 +214,7 @@ export class LocalCopy implements LimitedCopy {
     this.polledAtMs = env.monotonic()
     this.options = options
     this.clock = env.hybridClock ?? new HybridClock()
-    this.idleClock = new IdleClock(env)
+    this.idleClock = new IdleClock(env, (afterMs, stepMs) => this.#moveAccesses(afterMs, stepMs))
     this.limits = env.limits ?? new SharedLimits(options)
     this.limits.add(this)
     this.#firstDelta = this.limits.recentDeltas.added
@@ -344,6 +344,17 @@ export class LocalCopy implements LimitedCopy {
   /** Like `recordView`, to note an access. */
   forAccess(key: RecordKey): AccessedRecord | undefined {
     return this.expired.has(key) ? undefined : this.records.forAccess(key)
+  }
+
+  /** A suspension is no idle time for the records that were accessed after it. */
+  #moveAccesses(afterMs: number, stepMs: number): void {
+    const { records } = this
+    for (let row = 0; row < records.rows; row++) {
+      if ((records.usedAtMs(row, true) ?? -Infinity) <= afterMs) continue
+      const record = records.forAccess(records.keyAt(row)!)!
+      record.usedAtMs += stepMs
+      if (record.usedHereAtMs > afterMs) record.usedHereAtMs += stepMs
+    }
   }
 
   /** Whether a record is held that this origin created, including expired ones. */
