@@ -10,7 +10,8 @@ test('a paused Tomcat with encryption loses no logout and no write, and keeps th
   const java = await group.tomcat('java1')
   const patient = { membership: { dropTime: 60_000 } }
   const [one, two] = [await group.node('node1', patient), await group.node('node2', patient)]
-  const visitors = Array.from({ length: 12 }, () => new Visitor())
+  // There are more writers than connections to the Tomcat, so some writes wait behind others.
+  const visitors = Array.from({ length: 40 }, () => new Visitor())
   for (const visitor of visitors) await visitor.java(java, '/set?name=a&value=first')
   const [leaving, writing] = [0, 1].map(half => visitors.filter((_, at) => at % 2 === half)) as [Visitor[], Visitor[]]
 

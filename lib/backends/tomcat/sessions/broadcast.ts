@@ -94,7 +94,8 @@ export class Broadcast {
         this.#awaitsDonor(change) ? undefined : encodeMessage({ ...message, atMs: this.#clock.wall() })
       const again = (): Buffer | undefined => {
         const current = message.current === undefined ? {} : message.current()
-        return current && encodeMessage({ ...message, ...current })
+        const atMs = mayBeStarting ? this.#clock.wall() : message.atMs
+        return current && encodeMessage({ ...message, ...current, atMs })
       }
       peer
         .lane(lane)

@@ -27,6 +27,8 @@ interface Queued {
   readonly done: ((isApplied: boolean) => void) | undefined
   whenDue: (() => Buffer | undefined) | undefined
   readonly again: (() => Buffer | undefined) | undefined
+  /** Whether it has waited during a pause of the Tomcat, so that another member may have replaced its values. */
+  isLate?: boolean
   next?: Queued
 }
 
@@ -54,7 +56,7 @@ export class Lane {
 
   /**
    * `whenDue` holds the lane back until it returns the bytes to send in place of `message`. `again` returns what to repeat, if the
-   * message may have been dropped as too old.
+   * message may have been dropped as too old. It also replaces a message that has waited behind such a one.
    */
   send(message: Buffer, done?: Queued['done'], whenDue?: Queued['whenDue'], again?: Queued['again']): void {
     if (this.#isClosed) return done?.(false)
@@ -103,10 +105,11 @@ export class Lane {
 
   #write(): void {
     if (this.#first === undefined) return
-    const { message, whenDue } = this.#first
-    const bytes = whenDue === undefined ? message : whenDue()
-    this.#isHeldBack = bytes === undefined
-    if (bytes === undefined) return
+    const { message, whenDue, again, isLate } = this.#first
+    const due = whenDue === undefined ? message : whenDue()
+    this.#isHeldBack = due === undefined
+    if (due === undefined) return
+    const bytes = (isLate ? again?.() : undefined) ?? due
     this.#stream ??= this.#connect()
     this.#writtenAtMs = this.#deps.runtime.clock.monotonic()
     this.#stream.write(this.#deps.frame(bytes))
@@ -116,8 +119,9 @@ export class Lane {
     const queued = this.#first
     if (queued === undefined || this.#isHeldBack) return
     const { dropsOld, runtime } = this.#deps
-    const repeated =
-      dropsOld && runtime.clock.monotonic() - this.#writtenAtMs > TOO_OLD_MS ? queued.again?.() : undefined
+    const isTooOld = dropsOld === true && runtime.clock.monotonic() - this.#writtenAtMs > TOO_OLD_MS
+    if (isTooOld) for (let later = queued.next; later !== undefined; later = later.next) later.isLate = true
+    const repeated = isTooOld ? queued.again?.() : undefined
     if (repeated !== undefined) {
       queued.whenDue = () => repeated
       return this.#begin(queued)
