@@ -6,12 +6,18 @@ import { basename } from 'node:path'
 import { build, transform } from 'esbuild'
 import { withChunkNames } from './chunk-names.mjs'
 import { withoutClosureNames } from './closure-names.mjs'
+import { ignoreUnreachable } from './declarations.mjs'
 
 const OUT = 'dist/cjs'
 const write = (name, ...lines) => writeFileSync(`${OUT}/${name}`, `${lines.join('\n')}\n`)
 const entries = Object.values(JSON.parse(readFileSync('package.json', 'utf8')).exports)
   .filter(entry => entry.require !== undefined)
   .map(entry => ({ in: entry.types.replace(/d\.ts$/, 'js'), out: basename(entry.default, '.js') }))
+
+ignoreUnreachable(
+  'dist/lib',
+  entries.map(entry => entry.in.replace(/js$/, 'd.ts')),
+)
 
 // Entry points share chunks, and load only the peers that they use.
 const CHUNKS = { bundle: true, splitting: true, format: 'esm', platform: 'node', packages: 'external', keepNames: true }

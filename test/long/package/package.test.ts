@@ -205,6 +205,19 @@ for (const exactOptionalPropertyTypes of [true, false]) {
   })
 }
 
+test('the package has exactly the declaration files that its entry points reach', t => {
+  const files = modules.map(({ types }) => path.resolve(types))
+  const reached = ts
+    .createProgram(files, OPTIONS, compilerHost(OPTIONS))
+    .getSourceFiles()
+    .map(({ fileName }) => path.relative(root, fileName).replaceAll(path.sep, '/'))
+  const ignored = new Set(readFileSync('dist/lib/.npmignore', 'utf8').split('\n'))
+  const packed = readdirSync('dist/lib', { recursive: true, encoding: 'utf8' })
+    .map(file => `/${file.replaceAll(path.sep, '/')}`)
+    .filter(file => file.endsWith('.d.ts') && !ignored.has(file))
+  t.deepEqual(packed.map(file => `dist/lib${file}`).sort(), reached.filter(file => file.startsWith('dist/lib/')).sort())
+})
+
 const OPTIONS: ts.CompilerOptions = {
   module: ts.ModuleKind.NodeNext,
   moduleResolution: ts.ModuleResolutionKind.NodeNext,

@@ -1,0 +1,20 @@
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { posix, sep } from 'node:path'
+
+/** A relative module in `from '…'`, `import '…'` or `import('…')`. */
+const IMPORT = /\b(?:from|import)\s*\(?['"](\.[^'"]+)\.js['"]/g
+
+/**
+ * Keeps the declaration files in `folder` out of the package, unless one of the `entries` leads to them. They are not deleted, because
+ * an incremental build would not write them again when they are needed.
+ */
+export function ignoreUnreachable(folder, entries) {
+  const reached = new Set(entries.map(entry => posix.relative(folder, entry)))
+  for (const file of reached) {
+    const code = readFileSync(`${folder}/${file}`, 'utf8').replace(/\/\*.*?\*\//gs, '')
+    for (const [, name] of code.matchAll(IMPORT)) reached.add(posix.join(posix.dirname(file), `${name}.d.ts`))
+  }
+  const files = readdirSync(folder, { recursive: true }).map(file => file.replaceAll(sep, '/'))
+  const unreachable = files.filter(file => file.endsWith('.d.ts') && !reached.has(file))
+  writeFileSync(`${folder}/.npmignore`, unreachable.map(file => `/${file}\n`).join(''))
+}
