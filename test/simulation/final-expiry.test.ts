@@ -91,6 +91,17 @@ for (const [absence, leave] of Object.entries(ABSENCES)) {
   })
 }
 
+test('a host that returns learns of all accesses, even if they fill more than one batch', async t => {
+  const { hosts, sim, begin, find, readFor } = await twoHosts()
+  const ids = Array.from({ length: 5_200 }, () => begin('b1'))
+  await sim.run(1_500)
+  sim.crash('a1')
+  await readFor(25_000, 'b1', ids)
+  await sim.started('a1')
+  await hosts.done(sim.node('a1').sessions.whenFresh())
+  t.is(ids.filter(id => find('a1', id) === undefined).length, 0)
+})
+
 test('an access beyond a network partition undoes an expiry only for the rest of its own timeout', async t => {
   const { sim, begin, find, servers, readFor } = await twoHosts()
   const id = begin('a1')

@@ -267,3 +267,34 @@ test('logout --all shows its progress, and Ctrl-C before it has begun changes no
     shown.join(),
   )
 })
+
+for (const request of ['readKey', 'deleteKeys'] as const) {
+  const asked = { kind: 'map', name: 'prices', key: 'tea', keys: ['tea'] } as const
+
+  test(`a member that is still copying a map refuses ${request}`, async t => {
+    const site = new Site(cluster => cluster.name === 'b' && cluster.map('prices').set('tea', 3))
+    await site.begin(['a', 'b'])
+    const a = site.node('a')
+    site.pause('b')
+    a.map('prices')
+    const [response] = await site.done(AdminService.of(a).ask(request, asked, [a.channel.local]))
+    t.is(response?.answer, undefined)
+    t.regex(JSON.stringify(response), /Its copy of prices is not up to date yet/)
+  })
+
+  test(`after a pause, a member catches up before it responds to ${request}`, async t => {
+    const site = new Site(cluster => cluster.map('prices'))
+    const [, prices] = await site.begin(['a', 'b'])
+    const service = AdminService.of(site.node('a'))
+    site.pause('a')
+    await site.run(3_000)
+    prices.set('tea', 3)
+    site.partition(['a'], ['b'])
+    site.resume('a')
+    const responses = service.ask(request, asked, [site.node('a').channel.local])
+    await site.run(500)
+    site.heal()
+    const [response] = await site.done(responses)
+    t.like(response?.answer, request === 'readKey' ? { items: { length: 1 } } : { count: 1 })
+  })
+}

@@ -91,3 +91,21 @@ test('a compaction keeps a journal that it could not seal, because that gets fur
   await hosts.sim.run(400)
   t.deepEqual(await hosts.keysAfterCrash('a1'), ['before', 'during'])
 })
+
+test('a write that is appended during a sync gets a sync of its own', async t => {
+  const hosts = new StoredCodes()
+  const { volume } = hosts.folder()
+  await hosts.started('a1')
+  // The first write leads to a snapshot, which would store the later ones too.
+  await hosts.set('a1', 'old')
+  await hosts.sim.run(5_000)
+  let isSyncing = false
+  volume.syncMs = 100
+  volume.fails = (call, file) => void (isSyncing ||= call === 'sync' && file.includes('map=codes'))
+  await hosts.set('a1', 'before')
+  await hosts.sim.runUntil(() => isSyncing, { within: 3_000 })
+  await hosts.set('a1', 'during')
+  await hosts.sim.run(3_000)
+  hosts.losePower()
+  t.deepEqual(await hosts.keysAfterCrash('a1'), ['before', 'during', 'old'])
+})

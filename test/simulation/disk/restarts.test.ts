@@ -39,6 +39,23 @@ for (const canRename of [true, false]) {
   })
 }
 
+test('an old map that cannot be read is set aside too, because it may have keys', async t => {
+  const hosts = new StoredCodes()
+  const volumes = ['a', 'b'].map(id => hosts.folder(id).volume)
+  await hosts.started('a1', 'b1')
+  await hosts.set('a1', 'code')
+  await hosts.sim.run(2_000)
+  for (const volume of volumes)
+    volume.fails = (call, file) => (call === 'read' && file.includes('codes') ? 'EIO' : undefined)
+  t.deepEqual(await keysAfterWeekend(hosts), [])
+  hosts.killAll()
+  for (const volume of volumes) {
+    volume.fails = undefined
+    volume.rename(OLD_CODES, CODES)
+  }
+  t.deepEqual(await hosts.keysAfterCrash('a1', 'b1'), ['code'])
+})
+
 for (const names of [['a1'], ['a1', 'a2']]) {
   for (const end of ['left', 'crashed']) {
     test(`a host that has ${end} for good delays at most one start of ${names}`, async t => {
