@@ -32,10 +32,12 @@ app.get('/', (req, res) => {
   req.session.visits = (req.session.visits ?? 0) + 1
   res.send(`${name}: visit ${req.session.visits}\n`)
 })
-app.get('/logout', (req, res) => req.session.destroy(() => res.send('bye\n')))
+app.get('/logout', async (req, res) => {
+  await req.session.logout()
+  res.send('bye\n')
+})
 const server = app.listen(Number(port))
 server.on('listening', () => console.log(`${name}: http://localhost:${port}/`))
 
-process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))
-// Serves for 5 more seconds, so that the load balancer notices that /ready answers 503.
-process.once('SIGTERM', () => cluster.drain({ server }).finally(() => process.exit(0)))
+// Graceful shutdown. At SIGTERM it serves for 5 more seconds, so that a load balancer notices that /ready responds with 503.
+cluster.drainOnSignal()

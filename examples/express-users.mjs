@@ -57,4 +57,4 @@ app.get('/end-all/:user', async (req, res) => {
 const server = app.listen(Number(port))
 server.on('listening', () => console.log(`${name}: http://localhost:${port}/`))
 
-process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))
+cluster.drainOnSignal()

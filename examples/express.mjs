@@ -8,7 +8,7 @@
  */
 import express from 'express'
 import { createCluster, readSecrets } from 'tribeline'
-import session from 'tribeline/express-session'
+import session, { sessionOf } from 'tribeline/express-session'
 import { readyHandler } from 'tribeline/http'
 
 const [name = 'node1', port = '8080'] = process.argv.slice(2)
@@ -28,12 +28,12 @@ app.get('/', (req, res) => {
   req.session.visits = (req.session.visits ?? 0) + 1
   res.send(`${name}: visit ${req.session.visits}\n`)
 })
-app.get('/logout', (req, res, next) => {
-  req.session.destroy(error => (error ? next(error) : res.send('bye\n')))
+app.get('/logout', async (req, res) => {
+  await sessionOf(req).logout()
+  res.send('bye\n')
 })
 const server = app.listen(Number(port))
 server.on('listening', () => console.log(`${name}: http://localhost:${port}/`))
 
-process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))
-// Serves for 5 more seconds, so that a load balancer notices that /ready answers 503.
-process.once('SIGTERM', () => cluster.drain({ server }).finally(() => process.exit(0)))
+// Graceful shutdown. At SIGTERM it serves for 5 more seconds, so that a load balancer notices that /ready responds with 503.
+cluster.drainOnSignal()

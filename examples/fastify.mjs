@@ -31,11 +31,10 @@ app.get('/', async request => {
   return `${name}: visit ${request.session.visits}\n`
 })
 app.get('/logout', async request => {
-  request.session.invalidate()
+  await request.session.logout()
   return 'bye\n'
 })
 console.log(`${name}: ${await app.listen({ port: Number(port) })}/`)
 
-process.once('SIGINT', () => cluster.drain({ server: app.server, graceMs: 0 }).finally(() => app.close()))
-// Serves for 5 more seconds, so that a load balancer notices that /ready answers 503.
-process.once('SIGTERM', () => cluster.drain({ server: app.server }).finally(() => app.close()))
+// Graceful shutdown. At SIGTERM it serves for 5 more seconds, so that a load balancer notices that /ready responds with 503.
+cluster.drainOnSignal({ cleanup: () => app.close() })

@@ -32,12 +32,11 @@ app.get('/', c => {
   session.visits = (session.visits ?? 0) + 1
   return c.text(`${name}: visit ${session.visits}\n`)
 })
-app.get('/logout', c => {
-  c.get('session').invalidate()
+app.get('/logout', async c => {
+  await c.get('session').logout()
   return c.text('bye\n')
 })
-const server = serve({ fetch: app.fetch, port: Number(port) }, () => console.log(`${name}: http://localhost:${port}/`))
+serve({ fetch: app.fetch, port: Number(port) }, () => console.log(`${name}: http://localhost:${port}/`))
 
-process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))
-// Serves for 5 more seconds, so that a load balancer notices that /ready answers 503.
-process.once('SIGTERM', () => cluster.drain({ server }).finally(() => process.exit(0)))
+// Graceful shutdown. At SIGTERM it serves for 5 more seconds, so that a load balancer notices that /ready responds with 503.
+cluster.drainOnSignal()

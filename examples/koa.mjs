@@ -29,17 +29,16 @@ app.use((ctx, next) => {
   ctx.body = body
 })
 app.use(koaSession({ cluster }))
-app.use(ctx => {
+app.use(async ctx => {
   if (ctx.path === '/logout') {
-    ctx.session.invalidate()
+    await ctx.session.logout()
     ctx.body = 'bye\n'
     return
   }
   ctx.session.visits = (ctx.session.visits ?? 0) + 1
   ctx.body = `${name}: visit ${ctx.session.visits}\n`
 })
-const server = app.listen(Number(port), () => console.log(`${name}: http://localhost:${port}/`))
+app.listen(Number(port), () => console.log(`${name}: http://localhost:${port}/`))
 
-process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))
-// Serves for 5 more seconds, so that a load balancer notices that /ready answers 503.
-process.once('SIGTERM', () => cluster.drain({ server }).finally(() => process.exit(0)))
+// Graceful shutdown. At SIGTERM it serves for 5 more seconds, so that a load balancer notices that /ready responds with 503.
+cluster.drainOnSignal()

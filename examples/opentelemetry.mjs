@@ -87,4 +87,4 @@ app.get('/', (req, res) => {
 const server = app.listen(Number(port))
 server.on('listening', () => console.log(`${name}: http://localhost:${port}/`))
 
-process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))
+cluster.drainOnSignal()

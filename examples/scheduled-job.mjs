@@ -25,4 +25,4 @@ setInterval(() => {
 
 const server = createServer((_req, res) => res.end(`last run: ${runs.get('report') ?? 'none yet'}\n`))
 server.listen(port, () => console.log(`${name}: http://localhost:${port}/`))
-process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))
+cluster.drainOnSignal()

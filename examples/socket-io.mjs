@@ -21,4 +21,4 @@ const server = createServer(async (_req, res) => {
 })
 const io = new Server(server, { adapter: createAdapter(cluster) })
 server.listen(port, () => console.log(`${name}: http://localhost:${port}/`))
-process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))
+cluster.drainOnSignal()

@@ -41,4 +41,4 @@ app.get('/login/:user', (req, res) => {
 const server = app.listen(Number(port))
 server.on('listening', () => console.log(`${application}: http://localhost:${port}/`))
 
-process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))
+cluster.drainOnSignal()

@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto'
 import express from 'express'
 import { Server } from 'socket.io'
-import { readSecrets, sharedCluster } from 'tribeline'
+import { createCluster, readSecrets } from 'tribeline'
 import session, { sessionOf, upgradeSession } from 'tribeline/express-session'
 import { accountPage, confirmPage, loginPage } from './pages.mjs'
 import { openPasswords } from './passwords.mjs'
@@ -12,22 +12,21 @@ const REMEMBER_MS = 14 * DAY_SECONDS * 1000
 /** For so long after the user has entered the password again, sensitive actions are allowed. */
 const CONFIRMED_MS = 5 * 60_000
 
-const getCluster = sharedCluster({
+const cluster = await createCluster({
   group: 'account',
   secret: readSecrets(process.env.CLUSTER_SECRET),
+  sessions: { maxInactiveInterval: 20 * 60 },
   // These two lines keep the cluster on this machine. Leave them out to join servers on other machines.
   membership: { bind: '127.0.0.1' },
   receiver: { address: '127.0.0.1' },
 })
-getCluster.drainOnSignal()
-const cluster = await getCluster()
+cluster.drainOnSignal()
 const passwords = await openPasswords(cluster)
 const sessions = session({
   cluster,
   saveUninitialized: false,
   // Leave this out unless other applications share the login. The sign-on's cookie is one more that can be stolen.
   signOn: true,
-  ttl: 20 * 60,
   maxLifetime: 30 * DAY_SECONDS,
   // Behind a proxy that ends TLS, also set Express's "trust proxy".
   cookie: { sameSite: 'lax', secure: 'auto' },

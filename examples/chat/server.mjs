@@ -1,22 +1,21 @@
 /** A chat on several processes, without Redis. See "Chat" in ../README.md. */
 import express from 'express'
 import { Server } from 'socket.io'
-import { readSecrets, sharedCluster } from 'tribeline'
+import { createCluster, readSecrets } from 'tribeline'
 import { clusterSession, readyHandler, upgradeSession } from 'tribeline/http'
 import { createAdapter } from 'tribeline/socket.io'
 
 const ROOMS = ['general', 'help', 'random']
 const MESSAGES_PER_MINUTE = 20
 
-const getCluster = sharedCluster({
+const cluster = await createCluster({
   group: 'chat',
   secret: readSecrets(process.env.CLUSTER_SECRET),
   // These two lines keep the cluster on this machine. Leave them out to join servers on other machines.
   membership: { bind: '127.0.0.1' },
   receiver: { address: '127.0.0.1' },
 })
-getCluster.drainOnSignal()
-const cluster = await getCluster()
+cluster.drainOnSignal()
 const online = cluster.presence('online')
 const sent = cluster.counters('sent')
 await Promise.all([online.ready, sent.ready])

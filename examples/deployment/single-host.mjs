@@ -4,13 +4,13 @@
  * shop@.service and compose.yaml in this folder run it.
  */
 import express from 'express'
-import { readSecrets, sharedCluster } from 'tribeline'
+import { createCluster, readSecrets } from 'tribeline'
 import session from 'tribeline/express-session'
 import { readyHandler } from 'tribeline/http'
 
 const { PORT = '8080', SESSION_DIR = 'sessions' } = process.env
 const name = `shop-${PORT}`
-const cluster = sharedCluster({
+const cluster = await createCluster({
   name,
   group: 'shop',
   secret: readSecrets(process.env.CLUSTER_SECRET),

@@ -35,7 +35,10 @@ const actions = new Map([
 
 const app = express()
 app.use(clusterSession({ cluster, routing: 'tomcat' }))
-app.all('/shop/node/end', (req, res, next) => req.session.destroy(error => (error ? next(error) : res.end())))
+app.all('/shop/node/end', async (req, res) => {
+  await req.session.logout()
+  res.end()
+})
 app.all('/shop/node/:action', async (req, res) => {
   const action = actions.get(req.params.action)
   if (action !== undefined) {
@@ -52,4 +55,4 @@ await createAjpServer(app, { port: Number(ajpPort) })
 const server = app.listen(Number(httpPort), '127.0.0.1')
 server.on('listening', () => console.log(`${name}: http://127.0.0.1:${httpPort}/shop/node/count`))
 
-process.once('SIGINT', () => cluster.drain({ server, graceMs: 0 }).finally(() => process.exit(0)))
+cluster.drainOnSignal()

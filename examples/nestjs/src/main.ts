@@ -6,6 +6,6 @@ import { AppModule } from './app.module'
 NestFactory.create(AppModule).then(async app => {
   const cluster = await createCluster({ group: 'shop', secret: readSecrets(process.env.CLUSTER_SECRET) })
   app.use('/ready', readyHandler(cluster)).use(clusterSession({ cluster }))
-  const server = await app.listen(process.env.PORT ?? 3000)
-  process.once('SIGTERM', () => cluster.drain({ server }).then(() => app.close()))
+  cluster.drainOnSignal({ cleanup: () => app.close() })
+  await app.listen(process.env.PORT ?? 3000)
 })
