@@ -7,6 +7,10 @@ const PARTS = 10
 const IDLE_MS = 10_000
 /** Nothing is idle right after a change. */
 const CALM_DOWN_MS = 5_000
+/** A shorter run checks only the guarantees, because its bounded lists are still filling up at its end. */
+export const GROWTH_LIVES_MIN = 1_000
+/** An owner of partitions remembers how 10,000 sessions have ended. That list would grow during the whole run, as a leak does. */
+const FILLING_ROUNDS = 16_000
 
 /** What one part of a run has cost. */
 export interface Figures {
@@ -31,6 +35,12 @@ export async function runLives(
   const visitors = new Visitors(fleet)
   const parts: Figures[] = []
   await fleet.begin()
+  if (setUp !== 'delta' && lives >= GROWTH_LIVES_MIN) {
+    for (let round = 0; round < FILLING_ROUNDS; round++) {
+      await visitors.round()
+      await fleet.sim.run(150)
+    }
+  }
   for (let life = 0; parts.length < PARTS && visitors.faults.length === 0; ) {
     const starts = { count: 0, bytes: 0, ms: 0 }
     const start = async (role: Role): Promise<void> => {

@@ -2,10 +2,7 @@
 import { parseArgs } from 'node:util'
 import { SEED } from '../../helpers/seed.js'
 import { SET_UPS } from './fleet.js'
-import { growthOf, runLives } from './lives.js'
-
-/** A shorter run checks only the guarantees, because its bounded lists are still filling up at its end. */
-const GROWTH_LIVES_MIN = 1_000
+import { GROWTH_LIVES_MIN, growthOf, runLives } from './lives.js'
 
 const { values, positionals } = parseArgs({
   options: { 'set-up': { type: 'string' }, seed: { type: 'string', default: String(SEED) } },
