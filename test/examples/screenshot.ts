@@ -1,5 +1,5 @@
 /**
- * Takes the README's screenshot: the dashboard of the demo, a few seconds after one of its three servers was killed.
+ * Takes the README's screenshot: the dashboard of the demo, after one of its three servers was killed and has started again.
  * Run `npm run screenshot` after a change to the dashboard, look at the picture, and commit it.
  */
 import { setTimeout as delay } from 'node:timers/promises'
@@ -32,6 +32,8 @@ try {
   await delay(BEFORE_KILL_MS)
   fleet.kill('node1')
   await page.getByText('node1 is missing').waitFor()
+  await fleet.start('node1')
+  await page.getByText('node1 is missing').waitFor({ state: 'detached' })
   await delay(AFTER_KILL_MS)
   // The picture ends below the table of the members.
   const members = await page.getByRole('region', { name: 'Members' }).boundingBox()
