@@ -76,6 +76,9 @@ test('wrong options are refused by name', t => {
       message: new RegExp(name),
     })
   }
+  t.throws(() => session({ cluster: oneManager(), secret, cookie: { maxAge: 'long' as never } }), {
+    message: 'Option cookie must be valid (maxAge must be a number or Date); got an object',
+  })
 })
 
 for (const prefix of ['', 'shop:']) {

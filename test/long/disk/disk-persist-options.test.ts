@@ -177,6 +177,13 @@ test("an unknown id fails with an error that names the member's own disk, while 
   t.regex(String(await failureAt(hosts, 'a1', 'unknown')), /^SESSION_UNAVAILABLE: .*own disk, whose folder is locked/)
 })
 
+test('without native addons, persist names the flag that allows them', async t => {
+  const code = `require('tribeline').createCluster({ mode: 'standalone', persist: process.argv[1] })
+    .catch(({ code, message }) => console.log(code, message))`
+  const { stdout } = await promisify(execFile)(process.execPath, ['--no-addons', '--eval', code, temporaryFolder()])
+  t.regex(stdout, /^MISSING_PACKAGE .*--allow-addons/)
+})
+
 test('a bundle without classic-level says how to include it, and works once it is installed there', async t => {
   const contents = `import { createCluster } from 'tribeline'
     createCluster({ mode: 'standalone', persist: 'sessions' }).then(

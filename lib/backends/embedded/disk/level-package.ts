@@ -10,6 +10,9 @@ const IN_BUNDLES =
   '. A bundle cannot contain it, so install it in the folder in which the bundle is deployed. With Next.js, instead add ' +
   "import 'classic-level' to the file that creates the cluster, and serverExternalPackages: ['classic-level'] to next.config.js"
 
+const NO_ADDONS =
+  'Sessions on disk need classic-level, which is a native addon. With --permission, add --allow-addons. Do not use --no-addons'
+
 let loaded: typeof ClassicLevel | undefined
 
 /** Uses the class that the caller has imported. @throws {TribelineError} with the code `MISSING_PACKAGE` if it is too old */
@@ -22,6 +25,7 @@ export function useLevel(Level: typeof ClassicLevel): typeof ClassicLevel {
 export async function loadLevel(): Promise<typeof ClassicLevel> {
   if (loaded !== undefined) return loaded
   const found = await import(/* webpackIgnore: true */ /* @vite-ignore */ PACKAGE).catch(cause => {
+    if (cause?.code === 'ERR_DLOPEN_DISABLED') throw new TribelineError('MISSING_PACKAGE', NO_ADDONS, { cause })
     throw missing('it cannot be loaded', IN_BUNDLES, cause)
   })
   return useLevel(found.ClassicLevel)

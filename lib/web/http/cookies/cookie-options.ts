@@ -41,3 +41,8 @@ export function checkPrefix(option: string, name: string, attributes: SessionCoo
   if (path !== '/') refuse('__Host-', "the path of the cookie is not '/'")
   if (domain !== undefined) refuse('__Host-', 'the cookie has a domain')
 }
+
+/** The error for the option `cookie`, if a cookie with these attributes cannot be serialized. */
+export function invalidCookie(cause: unknown): InvalidOptionError {
+  return new InvalidOptionError('cookie', `valid (${(cause as Error).message})`, {})
+}

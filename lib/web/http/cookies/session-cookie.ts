@@ -8,7 +8,7 @@ import { NodeClock } from '../../../base/runtime/node-clock.js'
 import { withTrimmed } from '../../../channel/security/secrets.js'
 import { lifetimeSeconds } from '../../../sessions/session/session-numbers.js'
 import { cookiesIn, isRepeated, plainCookie } from './cookie-header.js'
-import { isSecureName, type SessionCookieOptions } from './cookie-options.js'
+import { invalidCookie, isSecureName, type SessionCookieOptions } from './cookie-options.js'
 import { type CookieRouting, type CookieValue, readCookieValue, writeCookieValue } from './cookie-value.js'
 import { type IdSigner, idSigner } from './id-signer.js'
 
@@ -254,7 +254,7 @@ export function setCookie(
     })
     return withLifetime(cookie, maxAgeMs)
   } catch (error) {
-    throw new InvalidOptionError('cookie', 'what a cookie allows', error instanceof Error ? error.message : name)
+    throw invalidCookie(error)
   }
 }
 
