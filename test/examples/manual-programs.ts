@@ -5,14 +5,17 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
 import { PostgresProcess } from '../../bench/harness/postgres-process.js'
+import { APPLICATION_BLOCKS, tryApplication } from './manual-application.js'
 import { type Block, blocksOf, manualBlocks, SCRIPTS, scriptOf, TYPED_SERVER } from './manual-blocks.js'
 
 const ROOT = 'node_modules/tribeline'
-const blocks = manualBlocks(ROOT).filter(({ name, language }) => /^(js|sh)$/.test(language) || name === TYPED_SERVER)
+const allBlocks = manualBlocks(ROOT)
+const blocks = allBlocks.filter(({ name, language }) => /^(js|sh)$/.test(language) || name === TYPED_SERVER)
 const codeOf = (name: string): string =>
-  blocks.find(block => block.name === name)?.code ?? assert.fail(`There is no ${name}`)
+  allBlocks.find(block => block.name === name)?.code ?? assert.fail(`There is no ${name}`)
 
 const APP = "import express from 'express'\nconst app = express()\n"
 const SESSIONS = "import { clusterSession } from 'tribeline/http'\napp.use(clusterSession({ cluster }))\n"
@@ -61,6 +64,18 @@ const IN_HANDLER: Trial = {
 }
 const CHAT: Trial = { program: () => codeOf('socket-io.md js 1') + VISITS + LOGIN + LOGOUT }
 const answers = (path: string, pattern: RegExp) => (): void => assert.match(curl(`localhost:8080${path}`), pattern)
+
+/** Routes that need no login. The visits are counted in a map, because express-openid-connect has no `req.session`. */
+const BEFORE_OPENID = `const visits = cluster.map('visits')
+await visits.ready
+app.get('/visits', async (req, res) => {
+  await visits.setAcked('count', (visits.get('count') ?? 0) + 1)
+  res.send('visit ' + visits.get('count'))
+})
+app.get('/end', async (req, res) => res.json((await cluster.users.endAll('ann')).sessions))
+`
+
+const SLOW_ROUTE = "app.get('/slow', (req, res) => setTimeout(() => res.end(), 2_000))\n"
 
 const TLS = { key: 'member.key', cert: 'member.crt', ca: 'ca.crt' }
 
@@ -134,28 +149,13 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   'logins.md js 1': IN_HANDLER,
   'logins.md js 2': MOUNTED,
   'logins.md js 3': IN_HANDLER,
-  'logins.md js 4': IN_HANDLER,
-  'logins.md js 6': MOUNTED,
-  'logins.md js 7': {
-    program: code => LOGINS + LOGIN + code,
-    check: () => {
-      shell('curl -s -c other localhost:8081/login')
-      curl('localhost:8080/login')
-      shell('cp jar stolen')
-      assert.equal(curl('-X POST localhost:8080/password'), 'changed')
-      assert.equal(shell('curl -s -b stolen -X POST localhost:8081/password'), 'Unauthorized')
-      assert.equal(shell('curl -s -b other -X POST localhost:8081/password'), 'Unauthorized')
-      assert.equal(curl('-X POST localhost:8081/password'), 'changed')
-    },
-  },
-  'logins.md js 8': {
-    program: code => code + COUNTER,
-    check: () => {
-      const login = (form: string): string => curl(`-D - -d '${form}' localhost:8080/login`)
-      const [, expires = ''] = /connect\.sid=.*Expires=([^;]+)/.exec(login('user=ann&remember=on')) ?? []
-      assert.equal(Math.round((Date.parse(expires) - Date.now()) / 86_400_000), 14)
-      assert.match(login('user=eve'), /connect\.sid=(?!.*Expires)/)
-    },
+  'logins.md js 5': IN_HANDLER,
+  'logins.md js 7': MOUNTED,
+  'stores.md js 4': {
+    beside: `node ${fileURLToPath(new URL('manual-provider.js', import.meta.url))}`,
+    program: code => code.replace('app.use(auth(', `${BEFORE_OPENID}$&`) + SLOW_ROUTE,
+    path: '/visits',
+    check: tryOpenId,
   },
   'feature-flags.md js 1': {
     program: code => {
@@ -172,7 +172,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     check: () => {
       curl('localhost:8080/login')
       const connection = connectSocket()
-      curl('localhost:8080/notify')
+      curl('-X POST localhost:8080/notify')
       assert.equal(curl(connection), '42["news","hello"]')
       curl('localhost:8081/logout')
       assert.match(curl(connection), /^41/, 'a logout disconnects the socket')
@@ -205,12 +205,18 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   },
   'session.md js 1': { program: code => SHOP + code },
   'session-servers.md js 1': { beside: codeOf('session-servers.md sh 1') },
-  'testing.md js 1': { program: () => SHOP, isAlone: true, check: code => assert.match(outputOf(code), /pass 1$/m) },
+  'testing.md js 1': {
+    program: () => `${codeOf('express.md js 1')}export { cluster, server }`,
+    isAlone: true,
+    check: code => {
+      writeFileSync('script.mjs', code)
+      assert.match(shell(codeOf('testing.md console 1').replace('--test', '$& script.mjs')), /pass 1$/m)
+    },
+  },
   'testing.md js 2': {
     isAlone: true,
     program: code => code + served("const cluster = await createCluster({ secret, mode: 'standalone' })\n"),
   },
-  [TYPED_SERVER]: { program: transpiled, check: answers('/login', /hello ann/) },
   'tomcat.md js 1': { path: '/shop' },
   'tomcat.md js 2': {
     path: '/shop',
@@ -271,6 +277,38 @@ function tryOnCall(shorthand: string): void {
   }
 }
 
+/** A login begins on one member and ends on the other. Both ways to log out must reach both members. */
+function tryOpenId(): void {
+  const logIn = (): void => {
+    const form = curl('-L localhost:8080/login')
+    curl(`-d '${form}' localhost:8081/callback`)
+    for (const port of [8_080, 8_081]) assert.equal(curl(`localhost:${port}`), '{"user":"ann"}')
+  }
+  for (const path of ['logout', 'end']) {
+    logIn()
+    shell('cp jar stolen')
+    // The library saves the session at the end of each request, which must not undo the logout.
+    const answer = shell(
+      `curl -s -b jar localhost:8081/slow >/dev/null & sleep 1; curl -s -b jar -c jar localhost:8080/${path}; wait`,
+    )
+    if (path === 'end') assert.equal(answer, '1')
+    for (const port of [8_080, 8_081]) assert.match(shell(`curl -s -b stolen localhost:${port}`), /^Found.*authorize/)
+  }
+}
+
+/** A flood of keys evicts a token from its own store, but not from the store that the page recommends. */
+function tryTokens(): void {
+  const flood = `const pages = new KeyvTribeline({ cluster, name: 'pages' })
+    for (const store of [pages, tokens]) await store.set('token', 'kept', 600_000)
+    for (let page = 0; page < 63_000; page++) await pages.set('page:' + page, 'x'.repeat(1_000), 600_000)
+    console.log(await pages.get('token'), await tokens.get('token'))
+    await cluster.leave()`
+  const recipe = codeOf('caches.md js 1').replace("group: 'shop',", "$& persist: 'tokens',") + codeOf('caches.md js 4')
+  writeFileSync('script.mjs', recipe + flood)
+  assert.match(shell('node --max-old-space-size=128 script.mjs 2>&1'), /TRIBELINE_EVICTING.*^undefined kept$/ms)
+  console.log('PASS tokens in a flood of keys')
+}
+
 /** The first line makes the backup. The others restore it, which undoes a logout. */
 function tryBackup(code: string): void {
   const [backUp, ...restore] = code.replaceAll('/var/lib/shop', 'data').split('\n')
@@ -322,9 +360,8 @@ function tryReadmeOnDeno(): void {
 }
 
 function tryReadme(adapted: (code: string) => string = String): void {
-  const [glance, , , program, ...rest] = blocksOf(ROOT, 'README.md')
-  // The README's first block is not run here, because it equals a block of the manual.
-  assert.equal(glance?.code, codeOf('express.md js 2'))
+  // The README's first block is not run here, because it is an excerpt.
+  const [, , , program, ...rest] = blocksOf(ROOT, 'README.md')
   writeFileSync('server.mjs', adapted(program?.code ?? ''))
   const script = rest.map(({ code }) => adapted(code)).join('')
   // `wait` fails if SIGTERM has killed the server, in place of a drain.
@@ -381,16 +418,25 @@ function tryScript(page: string): void {
 if (process.argv[2] === 'readme') tryReadme()
 else if (process.argv[2] === 'deno') tryReadmeOnDeno()
 else {
+  const isChosen = (name: string): boolean => name.includes(process.argv[2] ?? '')
   Object.assign(process.env, { CLUSTER_SECRET: randomUUID(), SESSION_SECRET: randomUUID() })
+  Object.assign(process.env, {
+    ISSUER_BASE_URL: 'http://127.0.0.1:9000',
+    CLIENT_ID: 'shop',
+    BASE_URL: 'http://localhost:8080',
+  })
   const postgres = await PostgresProcess.start()
   await postgres.sql('CREATE TABLE session (sid varchar PRIMARY KEY, sess json, expire timestamp)')
   process.env.DATABASE_URL = `postgres://postgres@127.0.0.1:${postgres.port}/postgres`
   mkdirSync('conf')
   writeFileSync('conf/server.xml', SERVER_XML)
   shell(codeOf('file-distribution.md sh 1'))
-  for (const page of Object.keys(SCRIPTS)) tryScript(page)
-  for (const block of blocks) {
+  if (isChosen('application')) await tryApplication(codeOf)
+  if (isChosen('tokens')) tryTokens()
+  for (const page of Object.keys(SCRIPTS).filter(isChosen)) tryScript(page)
+  for (const block of blocks.filter(({ name }) => isChosen(name))) {
     const isPart =
+      (APPLICATION_BLOCKS.includes(block.name) && !(block.name in TRIALS)) ||
       block.name.startsWith('file-distribution.md sh') ||
       Object.values(TRIALS).some(({ beside }) => beside === block.code)
     if (!isPart && !(block.name.split(' ')[0]! in SCRIPTS)) await tryBlock(block)

@@ -1,7 +1,7 @@
 /**
  * Installs the package as the README says, and runs the blocks of all pages. They use the default ports and multicast, so they get
  * a network namespace of their own. Their processes end with it. With the argument `readme`, only the README's blocks run, and with
- * `deno` its program runs on Deno.
+ * `deno` its program runs on Deno. Any other argument chooses the trials whose names contain it, such as `logins.md` or `application`.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -22,7 +22,12 @@ mount --bind hosts /etc/hosts`
 const PACKAGES =
   'keyv express-rate-limit express-session socket.io fastify @fastify/cookie @fastify/session koa koa-session hono '
     .concat('@hono/node-server ws redis connect-redis pg classic-level rate-limiter-flexible lru-cache')
+    .concat(' prom-client supertest bullmq express-openid-connect typescript ts7')
+    .concat(' @types/node @types/express @types/express-session @types/pg @types/supertest')
     .split(' ')
+
+/** The versions of the packages that this repository does not install. */
+const VERSIONS = { bullmq: '^6.9.0', 'express-openid-connect': '^3.4.0' }
 
 function checkLinks(root: string): void {
   const pages = readdirSync(root, { recursive: true, encoding: 'utf8' }).filter(name =>
@@ -58,21 +63,26 @@ function main(folder: string): void {
   const run = (part: string): unknown =>
     execFileSync(
       'unshare',
-      [...ISOLATED, 'bash', '-ec', `${NETWORK}\nnode "$0" ${part}`, resolve('dist/test/examples/manual-programs.js')],
+      [
+        ...ISOLATED,
+        'bash',
+        '-ec',
+        `${NETWORK}\nnode "$0" "$1"`,
+        resolve('dist/test/examples/manual-programs.js'),
+        part,
+      ],
       {
         cwd: shop,
         env,
         stdio: 'inherit',
       },
     )
-  run(process.argv[2] ?? 'readme')
-  if (process.argv[2] !== undefined) return
-  const { devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
-  execFileSync('npm', ['install', ...PACKAGES.map(name => `${name}@${devDependencies[name] ?? 'latest'}`)], {
-    cwd: shop,
-    env,
-  })
-  run('manual')
+  const [, , filter = ''] = process.argv
+  if (filter === 'readme' || filter === 'deno') return void run(filter)
+  if (filter === '') run('readme')
+  const versions = { ...JSON.parse(readFileSync('package.json', 'utf8')).devDependencies, ...VERSIONS }
+  execFileSync('npm', ['install', ...PACKAGES.map(name => `${name}@${versions[name] ?? 'latest'}`)], { cwd: shop, env })
+  run(filter)
 }
 
 if (spawnSync('unshare', [...ISOLATED, 'ip', 'link', 'add', 'type', 'veth']).status === 0) {
