@@ -62,7 +62,7 @@ const IN_HANDLER: Trial = {
     `${LOGINS}app.get('/try', async (req, res) => {\nawait sessionOf(req).login('ann')\n${code}res.send('done') })`,
   check: () => assert.equal(curl('localhost:8080/try'), 'done'),
 }
-const CHAT: Trial = { program: () => codeOf('socket-io.md js 1') + VISITS + LOGIN + LOGOUT }
+const CHAT: Trial = { program: () => codeOf('express.md js 1') + codeOf('socket-io.md js 1') + LOGIN + LOGOUT }
 const answers = (path: string, pattern: RegExp) => (): void => assert.match(curl(`localhost:8080${path}`), pattern)
 
 /** Routes that need no login. The visits are counted in a map, because express-openid-connect has no `req.session`. */
