@@ -31,6 +31,9 @@ const root = fileURLToPath(new URL('../../../', import.meta.url))
 const SITE = 'http://127.0.0.1:8080/'
 const BATCH = 100
 const LINES = blocksOf(root, 'README.md')[0]!.code
+const COMMON_JS = blocksOf(root, 'lib/docs/getting-started/express.md').find(({ code }) =>
+  code.includes('require('),
+)!.code
 const VARIANTS = {
   delta: LINES,
   backup: LINES.replace("group: 'shop',", "group: 'shop', sessions: { manager: 'backup' },"),
@@ -63,8 +66,11 @@ class Project {
 
   /** Writes the application that new processes run. */
   release(lines: string): void {
-    const program = `const app = require('express')()
+    const isModule = lines !== COMMON_JS
+    const program = `${isModule ? "import express from 'express'" : "const express = require('express')"}
+      const app = express()
       ${lines}
+      const joined = async () => ${isModule ? 'cluster' : 'cluster()'}
       app.get('/', (req, res) => {
         req.session.cart ??= 'x'.repeat(500)
         req.session.visits = (req.session.visits ?? 0) + 1
@@ -73,9 +79,9 @@ class Project {
       app.get('/logout', (req, res) => req.session.destroy(() => res.send('bye')))
       app.get('/crash', () => setImmediate(() => { throw new Error('a bug in a handler') }))
       app.get('/mark/:text', (req, res) => res.send(req.session.mark = req.params.text + process.pid))
-      app.get('/members', async (req, res) => res.json(1 + (await cluster()).members.length))
+      app.get('/members', async (req, res) => res.json(1 + (await joined()).members.length))
       app.get('/idle/:verb/:batch', async ({ params: { verb, batch } }, res) => {
-        const { sessions } = await cluster()
+        const { sessions } = await joined()
         const cart = 'x'.repeat(500)
         const ids = Array.from({ length: ${BATCH} }, (_, index) => 'idle-' + batch + '-' + index)
         const create = id => sessions.commit(sessions.create({ id, deferred: true, attributes: [['cart', cart], ['visits', 1]] }))
@@ -86,6 +92,7 @@ class Project {
         res.json(found.filter(Boolean).length)
       })
       app.listen(8080)`
+    writeFileSync(join(this.#folder, 'package.json'), JSON.stringify({ type: isModule ? 'module' : 'commonjs' }))
     writeFileSync(join(this.#folder, 'app.js'), program)
   }
 
@@ -197,7 +204,7 @@ async function scenario(title: string, lines: string, run: (project: Project) =>
 }
 
 assert.notEqual(VARIANTS.backup, LINES)
-for (const [manager, lines] of Object.entries(VARIANTS)) {
+for (const [manager, lines] of Object.entries({ ...VARIANTS, CommonJS: COMMON_JS })) {
   for (const instances of [1, 4]) {
     await scenario(`${manager}: PM2's defaults, ${instances} instances, 1,000 sessions`, lines, async project => {
       await project.pm2('start', 'app.js', '--name', 'shop', '-i', String(instances))
