@@ -1,5 +1,6 @@
 /**
  * Logins with express-session: each user has at most two, and one request logs a user out on all servers.
+ * It keeps express-session and replaces only its store. With tribeline/express-session, logins are simpler: see account/.
  * Install: npm install ./tribeline-*.tgz express express-session
  * Set CLUSTER_SECRET in both terminals to the same output of "openssl rand -base64 32".
  * Start, in two terminals: node express-users.mjs node1 8080

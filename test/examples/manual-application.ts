@@ -188,6 +188,11 @@ async function tryLogins(one: Member, two: Member): Promise<void> {
   await laptop.ask(one, '/notify', {})
   await until('the event has arrived', () => news.join() === 'hello')
 
+  const longestIdleMs = async (): Promise<number> =>
+    Math.max(...((await (await laptop.ask(two, '/devices')).json()) as { idleMs: number }[]).map(one => one.idleMs))
+  await until('the phone is idle', async () => (await longestIdleMs()) > 2_000)
+  await until('an event has extended its session', async () => socket.emit('typing') && (await longestIdleMs()) < 1_000)
+
   const stolen = laptop.cookie
   assert.equal(await laptop.status(one, '/password', { password: 'wrong' }), 401)
   assert.equal(await laptop.status(one, '/password', { password: 'right' }), 200)
@@ -253,6 +258,8 @@ async function tryMembers(): Promise<void> {
   const [, last, lastPid] = await stopDuringJob([restarted, other], 9_000)
   assert.equal(lastPid, last.pid, 'the other member repeats a longer job')
   assert.equal(await browser.status(last, '/devices'), 200)
+  const guess = (): Promise<number> => browser.status(last, '/login', { user: randomUUID(), password: 'wrong' })
+  await until('one address cannot try any number of accounts', async () => (await guess()) === 429)
   await last.stop()
   await until('the sockets are closed', () => sockets.every(({ disconnected }) => disconnected))
 }
