@@ -9,8 +9,11 @@ const IDLE_MS = 10_000
 const CALM_DOWN_MS = 5_000
 /** A shorter run checks only the guarantees, because its bounded lists are still filling up at its end. */
 export const GROWTH_LIVES_MIN = 1_000
-/** An owner of partitions remembers how 10,000 sessions have ended. That list would grow during the whole run, as a leak does. */
-const FILLING_ROUNDS = 16_000
+/**
+ * An owner of partitions remembers how 10,000 sessions have ended. That list would grow during the whole run, as a leak does.
+ * One session ends in each round, and the first server may own only half of them.
+ */
+const FILLING_ROUNDS = 22_000
 
 /** What one part of a run has cost. */
 export interface Figures {
