@@ -38,7 +38,11 @@ const VARIANTS = {
   delta: LINES,
   backup: LINES.replace("group: 'shop',", "group: 'shop', sessions: { manager: 'backup' },"),
 }
-const PERSISTING = LINES.replace("group: 'shop',", "group: 'shop', persist: process.env.SESSION_DIR,")
+/** The manual's line with which an ES module that fails to load ends its process under PM2. */
+const [EXITING] = /process\.on\('unhandledRejection'[^`]*/.exec(
+  readFileSync(`${root}lib/docs/operations/deployment.md`, 'utf8'),
+)!
+const PERSISTING = `${EXITING}\n${LINES.replace("group: 'shop',", "group: 'shop', persist: process.env.SESSION_DIR,")}`
 
 /** The folder of an application, and its processes. */
 class Project {
@@ -234,7 +238,7 @@ for (const [manager, lines] of Object.entries({ ...VARIANTS, CommonJS: COMMON_JS
   })
 }
 
-assert.notEqual(PERSISTING, LINES)
+assert.match(PERSISTING, /persist:/)
 for (const instances of [1, 3]) {
   await scenario(`persist: PM2, ${instances} instances that all end`, PERSISTING, async project => {
     const incidents: Record<string, (pids: readonly number[]) => Promise<unknown>> = {
