@@ -36,7 +36,7 @@ try {
   await page.getByText('node1 is missing').waitFor({ state: 'detached' })
   await delay(AFTER_KILL_MS)
   // The picture ends below the table of the members.
-  const members = await page.getByRole('region', { name: 'Members' }).boundingBox()
+  const members = await page.getByRole('region', { name: 'Members', exact: true }).boundingBox()
   const height = (members?.y ?? 0) + (members?.height ?? 0) + 12
   await page.screenshot({ path: file, fullPage: true, clip: { x: 0, y: 0, width: WIDTH, height } })
   const { requests, lostSessions, lostWrites } = load.figures
