@@ -94,11 +94,16 @@ export function growthOf(parts: readonly Figures[]): string[] {
       .slice(from, from + 3)
       .map(part => part[name])
       .sort((a, b) => a - b)[rank]!
+  const meanStartMs = (from: number): number =>
+    Math.round(parts.slice(from, from + 3).reduce((sum, part) => sum + part.startMs, 0) / 3)
   const [middle, end] = [PARTS - 6, PARTS - 3]
   const allowedKiB = FILLING_KIB + SIMULATOR_KIB_PER_LIFE * (ranked(end, 'lives') - ranked(middle, 'lives'))
   return (['heapKiB', 'idleBytesPerS', 'joinBytes', 'startMs'] as const).flatMap(name => {
     // An idle group now and then closes origins, and then compares its records.
-    const [before, after] = [ranked(middle, name), ranked(end, name, name === 'idleBytesPerS' ? 0 : 1)]
+    const rank = name === 'idleBytesPerS' ? 0 : 1
+    // A few slow starts decide the figure of one part, so all starts of the three parts count together.
+    const [before, after] =
+      name === 'startMs' ? [meanStartMs(middle), meanStartMs(end)] : [ranked(middle, name), ranked(end, name, rank)]
     const limit = name === 'heapKiB' ? before + allowedKiB : before * NOISE
     return after > limit ? [`${name} grows from ${before} to ${after}`] : []
   })
