@@ -92,3 +92,10 @@ for (const setUp of EXTERNAL) {
     })
   }
 }
+
+for (const setUp of EXTERNAL) {
+  test(`${setUp.name}: a slow logout with the first id ends a copy that was made after a change of the id`, async t => {
+    const { violations } = await checkRule(await setUp.start(t), 'middleware', 2, [20270135])
+    t.deepEqual(violations, [])
+  })
+}

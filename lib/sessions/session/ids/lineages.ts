@@ -178,6 +178,9 @@ export class Lineages {
       if (known === undefined) continue
       this.table.edit(lineage).successors = { ...known, newIds: [] }
       for (const id of known.newIds) this.#lookUp(id, false)
+      // In a database, each new id begins another lineage, which a copy may continue.
+      if (known.isRenamed && this.#deps.backend.topology.kind === 'external')
+        for (const id of known.newIds) this.#endAfter(digestOf(id))
     }
   }
 
