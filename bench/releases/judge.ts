@@ -5,6 +5,8 @@ const FAILURES = ['failed', 'failedReads', 'stale', 'logouts', 'warnings'] as co
 const FLOORS = { bytes: 50_000, agreeMs: 1_000, longestMs: 1_000, drainMs: 1_000, cpuMs: 500 } as const
 /** A mean difference over several seeds counts from so many standard errors on. */
 const ERRORS_MIN = 3
+/** More failures in so many seeds count, if no seed has fewer. */
+const WORSE_SEEDS_MIN = 5
 
 /** The name of one result. */
 export type Result = (typeof FAILURES)[number] | keyof typeof FLOORS
@@ -38,17 +40,29 @@ export function meanOf(outcomes: readonly Outcome[], result: Result): number {
 
 /** The results that are worse than those of a release: any more failures, or more than twice the cost. */
 export function worseResults({ current, releases }: Comparison): Result[] {
-  const exceeds = (result: Result, factor: number, floor: number): boolean =>
-    [...releases.values()].some(earlier => {
-      const excess = current.map((outcome, at) => outcome[result] - Math.max(floor, factor * earlier[at]![result]))
-      // Some warnings come once per process, so only the first seed shows them.
-      return isAboveZero(result === 'warnings' ? excess.slice(0, 1) : excess)
-    })
+  const isWorse = (result: Result, exceeds: (own: number[], earlier: number[]) => boolean): boolean => {
+    // Some warnings come once per process, so only the first seed shows them.
+    const valuesOf = (outcomes: readonly Outcome[]): number[] =>
+      outcomes.slice(0, result === 'warnings' ? 1 : undefined).map(outcome => outcome[result])
+    return [...releases.values()].some(earlier => exceeds(valuesOf(current), valuesOf(earlier)))
+  }
   const costs = Object.keys(FLOORS) as (keyof typeof FLOORS)[]
   return [
-    ...FAILURES.filter(result => exceeds(result, 1, 0)),
-    ...costs.filter(result => exceeds(result, 2, FLOORS[result])),
+    ...FAILURES.filter(result => isWorse(result, failsMore)),
+    ...costs.filter(result => isWorse(result, (own, earlier) => costsMore(own, earlier, FLOORS[result]))),
   ]
+}
+
+/** A t-test alone would excuse any number of failures, if they vary enough between the seeds. */
+function failsMore(own: readonly number[], earlier: readonly number[]): boolean {
+  const excess = own.map((count, at) => count - earlier[at]!)
+  const worseSeeds = excess.filter(more => more > 0).length
+  if (earlier.every(count => count === 0)) return worseSeeds > 0
+  return isAboveZero(excess) || (worseSeeds >= WORSE_SEEDS_MIN && excess.every(more => more >= 0))
+}
+
+function costsMore(own: readonly number[], earlier: readonly number[], floor: number): boolean {
+  return isAboveZero(own.map((cost, at) => cost - Math.max(floor, 2 * earlier[at]!)))
 }
 
 /** Whether chance does not explain that the mean is positive (a one-sample t-test). */

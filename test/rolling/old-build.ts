@@ -38,8 +38,10 @@ export async function buildOld(commit: string): Promise<string> {
     if (existsSync(join(source, script))) await run(process.execPath, [script], { cwd: source })
   }
   await runIfPresent('lib/channel/wire/generate.mjs')
+  // From 0.6.0 on, the bundler reads the declarations.
+  const declaration = existsSync(join(source, 'lib/build/declarations.mjs'))
   // Its own build has checked the types.
-  const compilerOptions = { outDir: 'dist', noCheck: true, declaration: false, isolatedDeclarations: false }
+  const compilerOptions = { outDir: 'dist', noCheck: true, declaration, isolatedDeclarations: false }
   const project = { extends: './tsconfig.json', include: ['lib', 'examples/demo'], compilerOptions }
   await writeFile(join(source, 'tsconfig.old.json'), JSON.stringify(project))
   await run(process.execPath, [join(ROOT, 'node_modules/ts7/bin/tsc'), '-p', join(source, 'tsconfig.old.json')])

@@ -77,6 +77,15 @@ test('over several seeds, a difference counts unless chance explains it', t => {
   t.false(isWorse([12, 3, 9, 5, 8, 6], [4, 11, 6, 7, 9, 5]))
   t.true(isWorse([12, 19, 9, 15, 18, 13], [4, 11, 6, 7, 9, 5]))
   t.true(isWorse([1, 1, 1, 0, 1, 1], [0, 0, 0, 0, 0, 0]))
+  const twelve = (rest: number, ...first: number[]): number[] =>
+    Array.from({ length: 12 }, (_, at) => first[at] ?? rest)
+  t.true(isWorse(twelve(0, 1_000, 1_000, 1_000, 1_000, 1_000), twelve(0)))
+  t.true(isWorse(twelve(1, 100), twelve(0)))
+  t.true(isWorse(twelve(0, 1), twelve(0)), 'one failure counts if the release has none')
+  t.true(isWorse(twelve(0, 1_000, 1_000, 1_000, 1_000, 1_000), twelve(0, 1)))
+  t.true(isWorse(twelve(2, 100), twelve(1)))
+  t.false(isWorse(twelve(0, 1, 0, 1), twelve(0, 0, 1)))
+  t.false(isWorse(twelve(0), twelve(0)))
 })
 
 test('the check ignores CPU, and an accepted result of one scenario up to its limit', t => {
