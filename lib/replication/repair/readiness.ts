@@ -157,8 +157,10 @@ export class Readiness {
     if (unmerged.length > 0) return { hasCopy: false, unmerged }
 
     const timeoutMs = copy.options.discoveryTimeoutMs
-    const sinceEvidence = this.#quietMs >= this.#slowdown * timeoutMs
-    const unheard = namesOf(peers.present().filter(({ heard }) => !heard))
+    const unheard = peers.present().filter(({ heard }) => !heard)
+    // A busy peer can take most of the time for its handshakes. Its first digest then gets the same time again.
+    const isPeerNew = unheard.some(({ presentSinceMs }) => nowMs - presentSinceMs < timeoutMs)
+    const sinceEvidence = this.#quietMs >= this.#slowdown * timeoutMs && !isPeerNew
     const failures: Failure[] = [
       ...(copy.env.heartbeats?.pollFailures?.() ?? []),
       ...(copy.env.heartbeats?.pollUnreachable?.() ?? []).map(peer => ({ reason: 'unreachable', peer }) as const),
@@ -172,7 +174,7 @@ export class Readiness {
       failures,
       blocked: blocked.map(({ name, isBlockedByNameOnly }) => ({ name, isByNameOnly: isBlockedByNameOnly })),
       hasListedPeer: peers.ready().some(peer => listed.includes(peer.id) && isUnblocked(peer)),
-      unanswered: sinceEvidence ? [] : [...(copy.env.pollDiscovery?.() ?? []), ...unheard],
+      unanswered: sinceEvidence ? [] : [...(copy.env.pollDiscovery?.() ?? []), ...namesOf(unheard)],
       isOverdue: { sinceStart: nowMs - this.#sinceMs >= timeoutMs, sinceEvidence },
     }
   }

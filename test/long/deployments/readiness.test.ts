@@ -133,6 +133,37 @@ for (const [pauseMs, runMs, starvedMs] of [
   })
 }
 
+for (let turnMs = 500; turnMs <= 6_000; turnMs += 500) {
+  test(`a new member is not ready without the sessions of a peer whose event loop turns every ${turnMs} ms`, async t => {
+    // Real handshakes need more turns than simulated ones, so they can all time out.
+    for (const faults of [{}, { packetBytes: 20, isInbound: true }])
+      for (const offsetMs of [0, 0.3 * turnMs, 0.7 * turnMs]) {
+        const group = new Rollout('delta')
+        const { sim } = group
+        const users = await group.withUsers('old')
+        group.faults = faults
+        sim.start('new1')
+        for (let ms = 0; ms < 30_000 && group.state('new1') !== 'ready'; ms += turnMs) {
+          sim.pause('old')
+          await sim.run(ms === 0 ? turnMs - offsetMs : turnMs)
+          sim.resume('old')
+          await sim.run(0)
+        }
+        group.faults = {}
+        await group.untilReady(['new1'], 30_000)
+        t.is(sim.node('new1').sessions.size, users.length, JSON.stringify({ faults, offsetMs }))
+      }
+  })
+}
+
+test('a stopped peer delays the readiness of a new member by discoveryTimeoutMs', async t => {
+  const group = new Rollout('delta')
+  await group.withUsers('old')
+  group.sim.pause('old')
+  group.sim.start('new1')
+  await t.notThrowsAsync(group.untilReady(['new1'], 10_700))
+})
+
 test('a member that lists only an unready member is not ready either', async t => {
   const group = new Rollout('delta')
   const users = await group.withUsers('old')

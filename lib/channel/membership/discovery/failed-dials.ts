@@ -59,11 +59,15 @@ export class FailedDials {
 
   finished(endpoint: Endpoint, result: DialResult): void {
     const address = addressText(endpoint)
-    if (result.kind === 'welcome' && address !== addressText(result.welcome.member))
-      this.#answeredAt.set(result.welcome.member.id, address)
+    const known = this.#entries.get(address)
+    if (result.kind === 'welcome') {
+      if (address !== addressText(result.welcome.member)) this.#answeredAt.set(result.welcome.member.id, address)
+      // A busy peer responds only to some dials in time. So it counts as running until it has become a member.
+      else if (known?.outcome === 'timeout') return void (known.isRunning = true)
+    }
     const outcome = outcomeOf(result)
     if (outcome === undefined) return void this.#entries.delete(address)
-    const entry = this.#entries.get(address) ?? { endpoint, outcome, isRunning: false, checkAtMs: this.#next(outcome) }
+    const entry = known ?? { endpoint, outcome, isRunning: false, checkAtMs: this.#next(outcome) }
     entry.outcome = outcome
     if (!needsProbe(outcome)) entry.isRunning = outcome === 'rejected'
     this.#entries.set(address, entry)
@@ -95,12 +99,15 @@ export class FailedDials {
     this.#checking++
     entry.checkAtMs = Infinity
     // The dial comes last, because the probe may have met a member that has only just started.
-    const dial = (isRunning: boolean): void =>
+    const dial = (isRunning: boolean): void => {
+      // The start must not have to wait until that dial has timed out too.
+      if (entry.outcome === 'timeout') entry.isRunning = isRunning
       redial(entry.endpoint, () => {
         if (needsProbe(entry.outcome)) entry.isRunning = isRunning
         entry.checkAtMs = this.#next(entry.outcome)
         this.#checking--
       })
+    }
     if (needsProbe(entry.outcome)) probe(entry.endpoint, dial)
     else dial(entry.isRunning)
   }
