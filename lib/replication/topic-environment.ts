@@ -1,4 +1,5 @@
 import { type Clock, type Random, recentOf, recentWallOf, type Timer } from '../base/runtime/runtime.js'
+import { Scheduler } from '../base/runtime/scheduler.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import { copiesOfClient, NOTHING_WANTED } from '../channel/receipt-rules.js'
 import type { AckMode, SendReceipt, Topic } from '../channel/topic.js'
@@ -69,6 +70,7 @@ export class TopicEnvironment implements ReplicaEnvironment {
   // Fields and not methods, because some callers pass these functions on without this object.
   readonly wall: () => number = () => recentWallOf(this.#clock)
   readonly idleMs: () => number = () => this.#clock.idleMs?.() ?? 0
+  readonly mayExtend: (ms: number) => boolean = ms => Scheduler.of(this.#clock).mayExtend(ms)
   readonly soon: (run: () => void) => void = run => this.#clock.soon(run)
   hurry: (() => void) | undefined
   readonly room: (bytes: number, ack: AckMode) => FrameBuffer = (bytes, ack) =>

@@ -9,6 +9,8 @@ export const JITTER_MS = 20
 const AWAKE_MS = 5_000
 /** Jobs that are due within this time share a wake-up. */
 const TOGETHER_MS = 2
+/** The limit of the time for {@link Scheduler.mayExtend}, and the share of it that is left after a tick. */
+const EXTRA = { maxMs: 250, decay: 0.8 }
 
 /** Periodic work. The periods are read anew for each tick. */
 export interface Job {
@@ -55,6 +57,8 @@ export class Scheduler {
   #dueMs = Infinity
   #awakeUntilMs = -Infinity
   #phaseMs = 0
+  #lastLateMs = 0
+  #extraMs = 0
 
   private constructor(clock: Clock) {
     this.#clock = clock
@@ -83,6 +87,21 @@ export class Scheduler {
         this.#dueMs = Infinity
       },
     }
+  }
+
+  /**
+   * Whether work that gets one slice in each turn of the event loop may run for `ms` longer. With fixed slices it would fall behind
+   * when the turns are long. All such work shares half of the time by which the timer is late, so it cannot keep the turns long itself.
+   */
+  mayExtend(ms: number): boolean {
+    if (ms > this.#extraMs) return false
+    this.#extraMs -= ms
+    return true
+  }
+
+  /** Makes at least this much time available to {@link mayExtend}. */
+  allowExtra(ms: number): void {
+    this.#extraMs = Math.min(EXTRA.maxMs, Math.max(this.#extraMs, ms))
   }
 
   /** From now on, ticks fall on multiples of their periods by the wall clock plus this offset. */
@@ -118,6 +137,11 @@ export class Scheduler {
   readonly #run = (): void => {
     const nowMs = this.#clock.monotonic()
     const untilMs = Math.max(nowMs, this.#dueMs) + TOGETHER_MS
+    const lateMs = nowMs - this.#dueMs - TOGETHER_MS
+    this.#extraMs *= EXTRA.decay
+    // One late timer shows a pause, and two in a row show load.
+    this.allowExtra(Math.min(lateMs, this.#lastLateMs) / 2)
+    this.#lastLateMs = lateMs
     this.#dueMs = -Infinity
     try {
       for (const entry of [...this.#entries])

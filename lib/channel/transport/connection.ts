@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { ProtocolError } from '../../base/errors.js'
 import type { Clock, Stream, StreamEnd, StreamHandlers } from '../../base/runtime/runtime.js'
+import { Scheduler } from '../../base/runtime/scheduler.js'
 import { decodeFrame } from '../wire/codec.js'
 import { FrameDecoder } from '../wire/frame.js'
 import type { Frame } from '../wire/messages.js'
@@ -13,7 +14,9 @@ const BULK_TURN_MS = 0.5
 /** Bytes between two readings of the clock, each of which costs as much as a small frame. Each frame adds `FRAME_WORK_BYTES`. */
 const WORK_BYTES = 32_768
 const FRAME_WORK_BYTES = 2_048
+/** With TLS, one batch leaves in each turn of the event loop. So batches grow while the turns are long. */
 const BATCH_BYTES = 262_144
+const BATCH_BYTES_MAX = 10 * BATCH_BYTES
 
 /** How a connection ended: as its stream did, or because we closed it over bytes the protocol does not allow. */
 export type ConnectionEnd = StreamEnd | 'protocol'
@@ -31,7 +34,7 @@ interface ConnectionHandlers {
 /**
  * Frames over one stream. What one run of the program writes leaves as one buffer when it returns; later frames wait for
  * the end of the turn of the event loop, unless something comes in before. Decoding goes on in the next turn after 2 ms
- * (bulk: 0.5 ms), so that no peer holds up the others.
+ * (bulk: 0.5 ms), so that no peer holds up the others. These slices grow with the turns; see `Scheduler.mayExtend`.
  */
 export class Connection {
   readonly #clock: Clock
@@ -41,6 +44,7 @@ export class Connection {
   readonly #pending = new FrameRuns()
   readonly #flush: BatchedRun
   #turnMs = TURN_MS
+  #batchBytes = BATCH_BYTES
   #full = false
   #wasCongested = false
   #decoding = false
@@ -77,7 +81,7 @@ export class Connection {
 
   /** Whether the owner should hold back: the peer or the network is slower than we write. */
   get congested(): boolean {
-    const congested = this.#full || this.#pending.bytes >= BATCH_BYTES
+    const congested = this.#full || this.#pending.bytes >= this.#batchBytes
     if (congested) this.#wasCongested = true
     return congested
   }
@@ -91,6 +95,8 @@ export class Connection {
     if (this.#closed || this.#ending) return
     this.#pending.add(frame)
     this.#flush.ask()
+    if (this.#pending.bytes < this.#batchBytes || this.#batchBytes === BATCH_BYTES_MAX) return
+    if (Scheduler.of(this.#clock).mayExtend(TURN_MS)) this.#batchBytes += BATCH_BYTES
   }
 
   /** Writes at once. */
@@ -105,6 +111,7 @@ export class Connection {
     // The system may have taken the rest of an earlier write. It reports that only after large ones.
     this.#release()
     if (this.#pending.bytes === 0) return
+    this.#batchBytes = BATCH_BYTES
     this.#full = !writeAll(this.#stream, this.#pending.take())
     this.#release()
     if (!this.#full) this.#emitDrained()
@@ -161,7 +168,7 @@ export class Connection {
   #decode(): void {
     this.#decoding = true
     const decoder = this.#decoder
-    const until = this.#clock.monotonic() + this.#turnMs
+    let until = this.#clock.monotonic() + this.#turnMs
     try {
       for (let work = 0; !this.#closed; ) {
         if (!decoder.advance()) break
@@ -171,7 +178,10 @@ export class Connection {
         work += FRAME_WORK_BYTES + end - start
         if (work < WORK_BYTES) continue
         work = 0
-        if (this.#clock.monotonic() < until) continue
+        const overMs = this.#clock.monotonic() - until
+        if (overMs < 0) continue
+        until += overMs + this.#turnMs
+        if (Scheduler.of(this.#clock).mayExtend(overMs + this.#turnMs)) continue
         this.#clock.soon(() => this.#decode())
         return this.#handlers.read?.()
       }

@@ -100,6 +100,8 @@ export interface ReplicaEnvironment {
   readonly onTransfer?: TransferListener | undefined
   /** See `Clock.soon`. Default: only ticks show that the process runs. */
   readonly soon?: (run: () => void) => void
+  /** See `Scheduler.mayExtend`. */
+  readonly mayExtend?: (ms: number) => boolean
   /** See `Clock.idleMs`. */
   readonly idleMs?: () => number
   /** Something has begun to wait for ticks; see `Replica.isBusy`. Default: they always come every `tickMs`. */

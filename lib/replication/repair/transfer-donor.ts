@@ -15,6 +15,8 @@ type Request = Extract<ReplicationMessage, { kind: 'reconcileRequest' }>
 const CHUNKS_MAX = 4
 /** After this time no further piece is begun. Packing records that are held as objects takes several times as long. */
 const RESPONSE_MS = 0.5
+/** While the turns of the event loop are long anyway, more pieces follow up to this size. All lanes must fit into the send queue. */
+const BUSY_BYTES_MAX = 786_432
 /** A transfer without requests for this long has ended. A receiver repeats its request earlier. */
 const TRANSFER_IDLE_MS = 5_000
 /** Bytes that a key, and a part, take in addition to the records. */
@@ -116,6 +118,7 @@ export class TransferDonor {
     let work = 0
     let bytes = 0
     let chunks = 0
+    let sentBytes = 0
     const until = copy.now() + RESPONSE_MS
     const flush = (last: boolean): void => {
       copy.env.send(
@@ -123,6 +126,7 @@ export class TransferDonor {
         { kind: 'reconcileChunk', id: message.id, parts, last, number: message.number },
         { bulk: true, wholeBytes: message.wholeBytes },
       )
+      sentBytes += bytes
       parts = []
       work = 0
       bytes = 0
@@ -143,7 +147,9 @@ export class TransferDonor {
           isOver = after === undefined
         }
         if (work < chunkBytes && isOver) continue
-        const isEnough = chunks + 1 === chunksMax || copy.now() >= until
+        const isSliceOver = chunks + 1 >= chunksMax || copy.now() >= until
+        const isEnough =
+          isSliceOver && (sentBytes + bytes >= BUSY_BYTES_MAX || copy.env.mayExtend?.(RESPONSE_MS) !== true)
         const last = isEnough || (isOver && index === message.buckets.length - 1)
         flush(last)
         if (last) return

@@ -86,3 +86,22 @@ test('a job that another one cancels does not run, although both are due togethe
   clock.advance(1_000)
   t.deepEqual(second.ticks, [])
 })
+
+test('slices share half of the time by which the timer keeps being late, but get nothing after one pause', t => {
+  const extraAfter = (...turnsMs: number[]): number => {
+    const { clock, scheduler, add } = bench()
+    add({ isBusy: () => true })
+    for (const turnMs of turnsMs) {
+      clock.nowMs += turnMs
+      clock.advance(0)
+    }
+    let extraMs = 0
+    while (scheduler.mayExtend(1)) extraMs++
+    return extraMs
+  }
+  t.deepEqual(
+    [extraAfter(100, 100), extraAfter(100, 5_000), extraAfter(400, 400), extraAfter(900, 900)],
+    [0, 0, 149, 250],
+  )
+  t.is(extraAfter(900, 900, ...Array<number>(30).fill(100)), 0)
+})
