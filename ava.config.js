@@ -111,6 +111,7 @@ const SUITES = {
   // These files start servers for all their tests, so each has its own worker.
   redis: { concurrency: 1, workers: eachAlone('redis/') },
   postgres: { concurrency: 2, workers: eachAlone('postgres/') },
+  peak: { concurrency: 1, workers: eachAlone('peak/') },
   tomcat: { concurrency: 3, workers: eachAlone('tomcat/') },
 }
 

@@ -17,6 +17,7 @@ interface Sample {
   readonly atMs: number
   readonly writes: number
   readonly delayMs: number
+  readonly queueWaitMs: number
 }
 
 interface Load {
@@ -28,6 +29,7 @@ interface Load {
 export class LoadWatch {
   readonly #clock: Clock
   readonly #writes: () => number
+  readonly #queueWaitMs: () => number
   readonly #isSimulated: boolean
   #samples: Sample[] = []
   #delay: IntervalHistogram | undefined
@@ -39,7 +41,8 @@ export class LoadWatch {
   #waiting: (() => void)[] = []
 
   /** `writes`: the number of writes so far. `isSimulated`: the real event loop delays no request, so it is not measured. */
-  constructor(clock: Clock, writes: () => number, isSimulated = false) {
+  constructor(clock: Clock, writes: () => number, isSimulated = false, queueWaitMs: () => number = () => 0) {
+    this.#queueWaitMs = queueWaitMs
     this.#isSimulated = isSimulated
     this.#clock = clock
     this.#writes = writes
@@ -51,7 +54,8 @@ export class LoadWatch {
     if (this.#timer === undefined) this.#start()
     if (this.#samples.length < 2) await new Promise<void>(resolve => this.#waiting.push(resolve))
     const delayMs = Math.max(0, ...this.#samples.slice(1).map(({ delayMs }) => delayMs))
-    return { load: { ...this.#figures, delayMs }, writesPerSecond: this.#rate() }
+    const queueWaitMs = Math.max(0, ...this.#samples.slice(1).map(({ queueWaitMs }) => queueWaitMs))
+    return { load: { ...this.#figures, delayMs, queueWaitMs }, writesPerSecond: this.#rate() }
   }
 
   /** Ends the measuring. Pending calls of `read` resolve. */
@@ -69,7 +73,7 @@ export class LoadWatch {
     this.#delay?.enable()
     this.#loop = performance.eventLoopUtilization()
     this.#cpu = process.cpuUsage()
-    this.#samples = [{ atMs: this.#askedAtMs, writes: this.#writes(), delayMs: 0 }]
+    this.#samples = [{ atMs: this.#askedAtMs, writes: this.#writes(), delayMs: 0, queueWaitMs: 0 }]
     this.#schedule()
   }
 
@@ -96,7 +100,8 @@ export class LoadWatch {
     this.#loop = loop
     this.#cpu = cpu
     // The histogram has the time between two samples, and not how late a sample was.
-    this.#samples.push({ atMs, writes: this.#writes(), delayMs: Math.max(0, longestMs - RESOLUTION_MS) })
+    const delayMs = Math.max(0, longestMs - RESOLUTION_MS)
+    this.#samples.push({ atMs, writes: this.#writes(), delayMs, queueWaitMs: this.#queueWaitMs() })
     this.#samples = this.#samples.slice(-DELAY_SAMPLES - 1)
     this.#resolveWaiting()
     this.#schedule()

@@ -1,4 +1,5 @@
 import { InvalidStateError } from '../base/errors.js'
+import { queueOf } from '../base/load/member-load.js'
 import type { Clock } from '../base/runtime/runtime.js'
 import { pubsubsOf } from '../channel/pubsub/pubsubs.js'
 import { SeenSet } from '../replication/model/seen-set.js'
@@ -81,7 +82,8 @@ export class MemberResponder implements Responder {
     this.isInGrid = grid !== undefined
     this.#log = new EventLog(host)
     deps.onForcedLogout?.(principal => this.#log.noteLogout(principal))
-    this.#load = new LoadWatch(clock, () => host.sessions.stats().committed, deps.isSimulated)
+    const queueWaitMs = (): number => queueOf(host)?.waitMs ?? 0
+    this.#load = new LoadWatch(clock, () => host.sessions.stats().committed, deps.isSimulated, queueWaitMs)
     this.#search = new SessionSearch(host, store, clock, grid, deps.isForeign)
     this.#keys = new KeyResponder({ clock, keysOf: name => deps.keysOf?.(name), log: this.#log, tasks: this.#tasks })
     this.#watches = new MessageWatches(clock, name => pubsubsOf(host.channel)?.streamOf(name))

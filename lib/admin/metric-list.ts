@@ -208,6 +208,11 @@ export const MEMBER_METRICS: readonly MemberMetric[] = [
   ),
   one('event_loop_utilization', 'Share of the time in which the event loop was busy', ({ load }) => load.eventLoop),
   one('event_loop_delay_seconds', 'Longest standstill of the last 10 s', ({ load }) => load.delayMs / 1_000),
+  one(
+    'request_queue_wait_seconds',
+    'Longest wait in the request queue in the last 10 s',
+    ({ load }) => load.queueWaitMs && load.queueWaitMs / 1_000,
+  ),
   one('cpu_cores', 'Processor cores in use', ({ load }) => load.cpu),
   one('memory_rss_bytes', 'Memory of the process', ({ load }) => load.rssBytes),
   one('memory_heap_bytes', 'Memory of JavaScript objects', ({ load }) => load.heapBytes),

@@ -239,7 +239,12 @@ function problemsOf({ name, status, behind = 0 }: MemberReport, writesPerSecond:
     const seconds = (Math.abs(clock.aheadMs) / 1_000).toFixed(1)
     problems.push(`The clock of ${name} is ${seconds} s ${clock.aheadMs > 0 ? 'ahead' : 'behind'}`)
   }
-  if (load.delayMs > DELAY_MS) {
+  const { queueWaitMs = 0 } = load
+  if (queueWaitMs > DELAY_MS) {
+    problems.push(
+      `${name} is overloaded: requests have waited up to ${Math.round(queueWaitMs)} ms. Add servers, or shed load`,
+    )
+  } else if (load.delayMs > DELAY_MS) {
     problems.push(`${name} is overloaded: its event loop delay has reached ${Math.round(load.delayMs)} ms`)
   }
   if (load.heapBytes > HEAP_SHARE * load.heapLimitBytes) problems.push(`${name} has almost no memory left`)

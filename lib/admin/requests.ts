@@ -181,6 +181,8 @@ export interface LoadStatus {
   readonly eventLoop: number
   /** The longest time in the last ten seconds for which the event loop was blocked, in milliseconds. */
   readonly delayMs: number
+  /** The longest wait in the request queue in the last ten seconds, in milliseconds. Members up to 0.6.0 do not report it. */
+  readonly queueWaitMs?: number
   /** Processor cores in use. */
   readonly cpu: number
   /** Memory of the process, in bytes. */

@@ -65,6 +65,8 @@ export const WARNINGS = {
   TRIBELINE_NOT_READY: { subjects: 5, everyMs: 60_000 },
   TRIBELINE_OPEN_FILES: { subjects: 1, isPerProcess: true },
   TRIBELINE_OPTIONS_CHANGED: {},
+  /** For each cause. */
+  TRIBELINE_OVERLOAD: { subjects: 3, everyMs: 600_000, isPerProcess: true },
   TRIBELINE_PM2: {},
   TRIBELINE_PORT: { subjects: 1, isPerProcess: true },
   /** For each kind of failure, until PostgreSQL is available again. */
@@ -85,6 +87,7 @@ export const WARNINGS = {
   TRIBELINE_SIGN_ON: { subjects: 1, isPerProcess: true },
   TRIBELINE_SIGNALS: {},
   TRIBELINE_SOCKET_IO: { subjects: 20, everyMs: 60_000 },
+  TRIBELINE_STALE_SESSION: { everyMs: 60_000, isPerProcess: true },
   TRIBELINE_STANDALONE: { subjects: 1, isPerProcess: true },
   /** For each reason. */
   TRIBELINE_START_FAILED: { subjects: 10 },

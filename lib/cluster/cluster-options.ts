@@ -3,6 +3,7 @@ import type { Log, Logger } from '../base/log.js'
 import {
   checkNames,
   custom,
+  flag,
   isBlock,
   oneOf,
   portNumber,
@@ -130,6 +131,11 @@ export interface ClusterOptions extends SecurityOptions {
    * follows the route cookie. Default: clients stay where they are.
    */
   readonly rebalance?: RebalanceOptions
+  /**
+   * Whether requests wait in a queue while this process is overloaded, so that it keeps responding to the other members. The queue
+   * hides the event loop delay from libraries that shed load. Default: true, unless `@fastify/under-pressure` is loaded.
+   */
+  readonly requestQueue?: boolean | undefined
   /** How many sessions one principal (user) may have at a time. Default: no limit. */
   readonly users?: UsersOptions
   /**
@@ -185,6 +191,7 @@ export interface ResolvedClusterOptions extends ResolvedSessionsOptions {
   readonly users: LoginPolicy
   /** Undefined: clients stay where they are. */
   readonly rebalance: Required<RebalanceOptions> | undefined
+  readonly requestQueue?: boolean | undefined
   readonly codec: SessionCodec | undefined
   /** Unset: `member`. */
   readonly mode?: 'client' | 'standalone'
@@ -204,6 +211,7 @@ const NAMES: readonly string[] = [
   'sessions',
   'users',
   'rebalance',
+  'requestQueue',
   'mode',
   'persist',
   'logger',
@@ -233,6 +241,7 @@ export function resolveClusterOptions(
     sessions,
     users,
     rebalance,
+    requestQueue,
     codec: given,
     secret: _secret,
     tls: _tls,
@@ -281,6 +290,7 @@ export function resolveClusterOptions(
     ...(mode !== 'client' && resolvePersist(persist, sessions, mode === 'standalone')),
     users: resolveLoginPolicy(users, 'users.'),
     rebalance: rebalance === undefined ? undefined : resolveRebalance(rebalance),
+    ...(requestQueue !== undefined && resolve({ requestQueue: flag(true) }, { requestQueue })),
     codec,
   }
 }

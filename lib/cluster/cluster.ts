@@ -6,8 +6,9 @@ import { Emitter } from '../base/emitter.js'
 import { InvalidStateError } from '../base/errors.js'
 import { brand } from '../base/library-copies.js'
 import { ListenerGuard } from '../base/listener-guard.js'
+import { queueOf } from '../base/load/member-load.js'
 import { warnOfUnknown } from '../base/options.js'
-import type { Runtime } from '../base/runtime/runtime.js'
+import type { Runtime, Timer } from '../base/runtime/runtime.js'
 import { held } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
 import type { AloneReport } from '../channel/membership/discovery/isolation-detector.js'
@@ -35,6 +36,7 @@ import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, 
 import { drainOnSignal, type Slot, slots, watchSlot } from './drain-on-signal.js'
 import { DuplicateNames } from './duplicate-names.js'
 import { handOverAll } from './hand-over.js'
+import { watchOverload } from './overload.js'
 import { adminDepsOf, SessionLayer } from './session-layer.js'
 import { StartWatch } from './start-watch.js'
 import { UnknownMembers } from './unknown-members.js'
@@ -98,6 +100,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   readonly #start: StartWatch
   readonly #layer: SessionLayer
   readonly #backend: SessionBackend
+  readonly #overload: Timer | undefined
   /** Names the member to which a session's clients should go. Only if the sessions are partitioned. @internal */
   readonly routeOf: ((id: string) => string | undefined) | undefined
   /** Moves clients to members that have too few. Undefined without the option `rebalance`. */
@@ -143,6 +146,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     const hasLeft = (): boolean => this.#left !== undefined
     const maxBytes = cacheBytesOf(runtime.memoryLimits)
     this.#layer = new SessionLayer(runtime, channel, options, isLeaving, log)
+    this.#overload = watchOverload(this, runtime.clock, options)
     const { replication } = options
     const storage = this.#layer.storage?.tables
     this.#shared = new SharedState({ runtime, channel, replication, maxBytes, storage, isLeaving, hasLeft })
@@ -409,6 +413,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
           return this.#departures.announce(timeoutMs, signal)
         },
         endConnections: () => this.#ending.abort(),
+        queueWaitMs: () => queueOf(this)?.waitMs ?? 0,
         drainRpcs: (timeoutMs, signal) => this.channel.drainRpcs(timeoutMs, signal),
         handOver: (timeoutMs, signal) => handOverAll(parts, timeoutMs, signal),
         leave: () => this.leave(),
@@ -430,6 +435,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     const areMapsFlushed = (): boolean =>
       this.#drained !== undefined || this.#shared.replicated.every(part => part.flush())
     await Promise.all([this.#layer.close(hasJoined), untilFlushed(clock, areMapsFlushed)])
+    this.#overload?.cancel()
     this.rebalancer?.close()
     this.#shared.close()
     await Promise.all([this.channel.stopAfter(clock.monotonic() - startMs), this.#layer.storage?.tables?.whenSynced()])

@@ -2,7 +2,7 @@ import { InvalidOptionError } from '../base/errors.js'
 import { checkNames, type RulesOf, resolve, wholeNumber } from '../base/options.js'
 import { isInWatchMode } from '../base/runtime/node-development.js'
 import type { Clock, Supervisor } from '../base/runtime/runtime.js'
-import { TimeLimit } from '../base/runtime/time-limit.js'
+import { pollUntil, TimeLimit } from '../base/runtime/time-limit.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import { type EndableServer, ServerEnd } from '../web/http/service/server-end.js'
 import { timeToKillMs } from './hand-over.js'
@@ -76,6 +76,8 @@ interface DrainDeps {
   beginHandOver(timeoutMs: number, signal: AbortSignal): Promise<void>
   /** Ends the connections that would never end by themselves. */
   endConnections(): void
+  /** See `RequestQueue.waitMs`. */
+  queueWaitMs?(): number
   drainRpcs(timeoutMs: number, signal: AbortSignal): Promise<void>
   handOver(timeoutMs: number, signal: AbortSignal): Promise<readonly HandOverReport[]>
   leave(): Promise<void>
@@ -130,10 +132,14 @@ export async function drain(deps: DrainDeps, options: ResolvedDrainOptions): Pro
   deps.endConnections()
   let connectionsCut = 0
   const requestsMs = await timed(clock, async () => {
-    const endMs = clock.monotonic() + options.requestTimeoutMs
+    const beganMs = clock.monotonic()
+    const endMs = beganMs + options.requestTimeoutMs
     // Each gets a signal of its own, because Node 20 warns of more than ten listeners.
     const counts = await Promise.all(ends.map(end => end.close(options.requestTimeoutMs, AbortSignal.any([cut]))))
     connectionsCut = counts.reduce((sum, count) => sum + count, 0)
+    // Queued requests may belong to a server that the caller has not named. Those that arrive later do not prolong the wait.
+    const areServed = (): boolean => cut.aborted || (deps.queueWaitMs?.() ?? 0) <= clock.monotonic() - beganMs
+    if (!areServed()) await pollUntil(clock, areServed, endMs - clock.monotonic())
     // Only now, because a member that still serves requests must hear of invalidations.
     await deps.drainRpcs(endMs - clock.monotonic(), cut)
   })

@@ -93,7 +93,8 @@ export class RateLimitStore {
   }
 
   async #add(key: string, by: number): Promise<Count> {
-    return await (await this.#counters.ready()).add(shortened(key), by, this.#options)
+    const counters = await this.#counters.ready()
+    return await this.#counters.hold(by, counters.add(shortened(key), by, this.#options))
   }
 }
 

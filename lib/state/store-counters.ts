@@ -2,6 +2,8 @@ import { createHash } from 'node:crypto'
 import type { Lazy } from '../base/collections/lazy.js'
 import { EagerStart } from '../base/eager-start.js'
 import { InvalidOptionError } from '../base/errors.js'
+import { queueOf } from '../base/load/member-load.js'
+import type { RequestQueue } from '../base/load/request-queue.js'
 import { accepted, flag, resolve } from '../base/options.js'
 import type { Counters, CountersOptions } from './counters.js'
 import type { WindowState, WindowStep } from './counting/windows.js'
@@ -33,6 +35,7 @@ export class StoreCounters {
   readonly #start: EagerStart<Counters, Host>
   readonly #isExact: boolean
   readonly #isAligned: boolean
+  #queue: RequestQueue | undefined
 
   /** `keyPrefix`: what the limiter puts before its keys, followed by a colon. */
   constructor(options: LimiterStoreOptions, defaultPrefix: string, keyPrefix = '') {
@@ -45,6 +48,7 @@ export class StoreCounters {
     this.#isAligned = window === 'aligned'
     const open = (host: Host): Counters => {
       if (typeof host?.counters !== 'function') throw new InvalidOptionError('cluster', 'a cluster', host)
+      this.#queue = queueOf(host)
       const counters = host.counters(prefix, { flushMs, maxSize, persist })
       // An application can pass its own wrapper of the counters.
       entriesOf(counters)?.names.countPrefix(keyPrefix, 1)
@@ -60,7 +64,16 @@ export class StoreCounters {
   }
 
   async step(key: unknown, by: number, step: WindowStep): Promise<WindowState> {
-    return await (await this.ready()).step(shortened(key), by, { ...step, isAligned: this.#isAligned }, this.#isExact)
+    const counters = await this.ready()
+    return await this.hold(
+      by,
+      counters.step(shortened(key), by, { ...step, isAligned: this.#isAligned }, this.#isExact),
+    )
+  }
+
+  /** Passes the result of a hit through the request queue. Reads and refunds do not wait, because no new request follows them. */
+  hold<T>(by: number, result: T | Promise<T>): T | Promise<T> {
+    return by > 0 && this.#queue !== undefined ? this.#queue.hold('limiter', result) : result
   }
 }
 

@@ -1,5 +1,6 @@
 import { Emitter } from '../../base/emitter.js'
 import { ListenerGuard } from '../../base/listener-guard.js'
+import { queueOf } from '../../base/load/member-load.js'
 import type { Listener, Runtime, Timer, WaitMeter } from '../../base/runtime/runtime.js'
 import { Scheduler } from '../../base/runtime/scheduler.js'
 import { untilTick } from '../../base/runtime/tick.js'
@@ -223,7 +224,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
 
   #round(): void {
     const nowMs = this.#now()
-    if (this.#wait !== undefined) this.#spare.note(this.#wait.read(), nowMs)
+    if (this.#wait !== undefined) this.#spare.note(this.#wait.read() + (queueOf(this.#host)?.waitMs ?? 0), nowMs)
     this.#judge()
     this.#plan()
     void this.#openAgent()

@@ -1,7 +1,8 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { nextTurn } from '../../../base/runtime/node-clock.js'
+import { queueOf } from '../../../base/load/member-load.js'
 import type { WithLazyCluster } from '../requests/admit/after-start.js'
+import { callAfterInput } from '../requests/after-wait.js'
 import { NodeExchange } from '../requests/exchanges/node-exchange.js'
 import { assignSession, attach, exchangeOf } from '../requests/exchanges/node-hooks.js'
 import { carryOut } from '../requests/exchanges/node-request.js'
@@ -71,7 +72,7 @@ export async function fastifySession(
 
   // Node first parses all requests that have arrived, and then they run one after the other, with warm CPU caches. Under full load
   // there are a quarter more reads per second, and an eighth more writes. A store in a database has this effect by its round trip.
-  app.addHook('onRequest', (_request, _reply, next) => nextTurn(next))
+  app.addHook('onRequest', (_request, _reply, next) => callAfterInput(queueOf(start.now?.sessions.manager), next))
 
   app.addHook('onRequest', function handleSession(request, reply, next) {
     const gate = start.now

@@ -4,7 +4,7 @@ import type { Admission, Admitted } from '../requests/admit/admission.js'
 import type { WithLazyCluster } from '../requests/admit/after-start.js'
 import { NodeExchange } from '../requests/exchanges/node-exchange.js'
 import { assignSession, attach, exchangeOf } from '../requests/exchanges/node-hooks.js'
-import { isResponseOver } from '../requests/respond/held-response.js'
+import { isAbandoned } from '../requests/exchanges/node-request.js'
 import { type OwnResponse, UNAVAILABLE } from '../requests/respond/refusal.js'
 import { gateOf, type SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
@@ -90,7 +90,7 @@ export async function carryOutInKoa(
 ): Promise<unknown> {
   const admission = wait instanceof Promise ? await wait : wait
   if (admission.kind === 'skip') return skip()
-  if (isResponseOver(ctx.res)) ctx.respond = false
+  if (isAbandoned(admission, ctx.res)) ctx.respond = false
   else if (admission.kind === 'proceed') return proceed(admission)
   else respondInKoa(ctx, admission)
 }

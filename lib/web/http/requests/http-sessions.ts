@@ -1,5 +1,6 @@
 import { mapLimited } from '../../../base/collections/map-limited.js'
 import { SessionUnavailableError } from '../../../base/errors.js'
+import { memberLoads } from '../../../base/load/member-load.js'
 import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { untilCaughtUp } from '../../../replication/repair/fresh-waits.js'
 import { type CleanCommits, cleanCommits } from '../../../sessions/session/clean-commits.js'
@@ -55,7 +56,11 @@ export class HttpSessions {
   readonly whereabouts: SessionManager['whereabouts'] = token => this.manager.whereabouts(token)
   readonly wallMs: Full['wallMs'] = () => this.manager.wallMs()
   readonly clusterMs: Full['clusterMs'] = () => this.manager.clusterMs?.() ?? this.wallMs()
-  readonly waitForFresh: Full['waitForFresh'] = () => this.manager.waitForFresh?.() ?? untilCaughtUp(this.manager)
+  readonly waitForFresh: Full['waitForFresh'] = () => {
+    // A response that waits here does not finish, but it too shows that the process is running.
+    memberLoads.get(this.manager)?.stalls.progress()
+    return this.manager.waitForFresh?.() ?? untilCaughtUp(this.manager)
+  }
   readonly peek: Full['peek'] = id => this.manager.peek?.(id)
   readonly isAwaited: Full['isAwaited'] = token => this.manager.isAwaited?.(token) === true
   readonly isEverywhere: Full['isEverywhere'] = (view, tokens) => this.manager.isEverywhere?.(view, tokens) === true

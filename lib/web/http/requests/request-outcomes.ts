@@ -1,5 +1,6 @@
 import { SessionOvertakenError } from '../../../base/errors.js'
 import { processWide } from '../../../base/library-copies.js'
+import { warn } from '../../../base/warnings.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { NO_ROOM } from '../../../sessions/session/session-room.js'
 import { debug } from './debug.js'
@@ -15,6 +16,10 @@ const CAUSES = {
   read_failed: 'the session could not be loaded',
   write_failed: 'the change could not be stored',
 } as const
+
+const STALE =
+  'A request was served with a session that may lack its last change. Run "tribeline status" to find the member or database that is ' +
+  'overloaded or unreachable. Add servers if they are overloaded, or raise the option catchUpMs if the network is slow'
 
 /** Why a request gets status 503. */
 export type UnavailableCause = keyof typeof CAUSES
@@ -54,6 +59,7 @@ export function countUnavailable(
 /** Counts a request that continues with a session that may be out of date. */
 export function countStale({ manager: sessions }: HttpSessions): void {
   outcomesOf(sessions).stale++
+  warn('TRIBELINE_STALE_SESSION', STALE)
   debug('stale session: this member may lack its last write')
 }
 

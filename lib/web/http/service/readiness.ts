@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Lazy } from '../../../base/collections/lazy.js'
 import { EagerStart } from '../../../base/eager-start.js'
 import { InvalidOptionError } from '../../../base/errors.js'
+import { memberLoads } from '../../../base/load/member-load.js'
 import { Http2Connections } from './http2-connections.js'
 
 /**
@@ -109,7 +110,8 @@ export async function readyResponse(cluster: Lazy<ReadinessHost>): Promise<Respo
 export function whyNotReady({ state, sessions, isCopying, startupProblem }: ReadinessHost): string | undefined {
   if (state !== 'ready') return state
   if (startupProblem !== undefined) return startupProblem.reason
-  if (!sessions.fresh) return 'stalled'
+  // Load hits all members alike, and those that stay ready would get even more. Requests still wait until the copy is fresh.
+  if (!sessions.fresh && memberLoads.get(sessions)?.stalls.isLoad() !== true) return 'stalled'
   if (sessions.hasQuorum === false) return 'no quorum'
   return isCopying === true ? 'copying' : undefined
 }

@@ -1,3 +1,5 @@
+import { callInTurn, queueOf } from '../../../base/load/member-load.js'
+import type { RequestQueue } from '../../../base/load/request-queue.js'
 import { callWhenFresh } from '../../../replication/repair/fresh-waits.js'
 import { traceLoad } from '../../../sessions/session/diagnostics.js'
 import { isAtOnce } from '../../../sessions/session/receipts.js'
@@ -48,6 +50,25 @@ export function respondToGet<T>(
     callback(error, ...found)
   }
   respond(stored, { sid }, loaded, find)
+}
+
+/** Undefined before the cluster has started. */
+export function queueOfStore({ start }: StoredSessions<never>): RequestQueue | undefined {
+  return queueOf(start.now?.sessions.manager)
+}
+
+/** Passes the `get` of a request through the request queue, and also its result if the session had to be loaded. */
+export function getInTurn<T extends unknown[]>(
+  queue: RequestQueue | undefined,
+  callback: Callback<T> | undefined,
+  get: (done: Callback<T> | undefined) => void,
+): void {
+  if (callback === undefined || queue === undefined) return get(callback)
+  callInTurn(queue, 'session', () => {
+    let hasReturned = false
+    get((...result) => callInTurn(hasReturned ? queue : undefined, 'resumed', () => callback(...result)))
+    hasReturned = true
+  })
 }
 
 function succeed<T>(callback: Callback<[T?]> | undefined, result: T): void {

@@ -5,10 +5,10 @@ import type { Session as ExpressSession, SessionData } from 'express-session'
 import session from 'express-session'
 import { SessionReadOnlyError } from '../../../base/errors.js'
 import { pick } from '../../../base/options.js'
-import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { SendError } from '../../../channel/send-error.js'
 import { markEnd } from '../../../sessions/session/end-kind.js'
 import type { Session } from '../../../sessions/session/session.js'
+import { callAfterInput } from '../requests/after-wait.js'
 import { nodeResponseOf } from '../requests/exchanges/node-hooks.js'
 import { urlOf } from '../requests/exchanges/node-request.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
@@ -16,6 +16,7 @@ import { isResponseOver } from '../requests/respond/held-response.js'
 import { keepAliveDuring, useBriefly } from '../requests/use/running-accesses.js'
 import { withCallback } from '../requests/use/session-callbacks.js'
 import type { Callback } from './callbacks.js'
+import { getInTurn, queueOfStore } from './callbacks.js'
 import { saveEarly } from './early-save.js'
 import type { MigrateOptions } from './migrate/options.js'
 import { isChanged } from './migrate/store-calls.js'
@@ -102,8 +103,11 @@ export class TribelineStore extends Store {
 
   /** Loads the data of a session, if it exists. */
   override get(sid: string, callback?: Callback<[data?: SessionData | null]>): void {
+    const queue = queueOfStore(this.#stored)
     // MemoryStore also waits for the next turn. Handling requests together costs a tenth less CPU for each.
-    withCallback(callback, done => nextTurn(() => this.#methods.get(sid, done)))
+    withCallback(callback, done =>
+      callAfterInput(queue, () => getInTurn(queue, done, loaded => this.#methods.get(sid, loaded))),
+    )
   }
 
   /** Writes the attributes that changed since the session was loaded. */

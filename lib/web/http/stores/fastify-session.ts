@@ -12,7 +12,7 @@ import { holdReply } from '../requests/respond/held-reply.js'
 import { isResponseOver } from '../requests/respond/held-response.js'
 import { keepAliveDuring } from '../requests/use/running-accesses.js'
 import { withCallback } from '../requests/use/session-callbacks.js'
-import { type Callback, respondToGet, settle } from './callbacks.js'
+import { type Callback, getInTurn, queueOfStore, respondToGet, settle } from './callbacks.js'
 import {
   anyKeyInCookie,
   carriedBy,
@@ -197,7 +197,10 @@ export class FastifySessionStore {
 
   // biome-ignore lint/suspicious/noExplicitAny: to fit the library's type of a session, which applications extend.
   get(sid: string, callback?: Callback<[data?: any]>): void {
-    withCallback(callback, done => this.#get(sid, done))
+    const queue = queueOfStore(this.#stored)
+    // The library calls at the start of a request. The application's later calls stay synchronous.
+    const mayWait = queue !== undefined && (queue.isArriving || queue.isServing)
+    withCallback(callback, done => getInTurn(mayWait ? queue : undefined, done, loaded => this.#get(sid, loaded)))
   }
 
   #get(sid: string, callback: Callback<[data?: unknown]> | undefined): void {

@@ -5,7 +5,7 @@ import type { Session } from '../../../sessions/session/session.js'
 import { pausedTooOften, untilFresh } from '../requests/after-wait.js'
 import { debug } from '../requests/debug.js'
 import { keepAliveDuring } from '../requests/use/running-accesses.js'
-import { settle } from './callbacks.js'
+import { queueOfStore, settle } from './callbacks.js'
 import { guarded } from './response-guard.js'
 import type { LazyStoreOptions } from './store-options.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
@@ -73,9 +73,11 @@ export class KoaSessionStore {
     if (ctx !== undefined && visit.arrival === undefined)
       noteOwnEnds(this.#stored, visit, this.#stored.mayHavePrincipal(key) ? () => visit.views?.get(key) : undefined)
     const endTrace = traceLoad('store')
+    const queue = ctx && queueOfStore(this.#stored)
     let view: Session | undefined
     try {
-      if (this.#stored.start.now === undefined) await this.#stored.start.wait()
+      const wait = this.#stored.start.now === undefined ? this.#stored.start.wait() : queue?.enter('session')
+      if (wait !== undefined) await wait
       if (!(await untilFresh(this.#stored.sessions))) throw pausedTooOften()
       await this.#stored.load(key)
       view = this.#stored.findLoaded(key)
@@ -86,6 +88,8 @@ export class KoaSessionStore {
     }
     endTrace?.()
     this.#stored.guards.arrive(visit, key, view)
+    const turn = queue?.enter('resumed')
+    if (turn !== undefined) await turn
     if (view === undefined) return undefined
     remember(visit, key, view)
     visit.id = key

@@ -34,6 +34,8 @@ export interface Admitted {
   readonly loaded?: Session | undefined
   /** The client's last writes, if a store still has to load the session with them. */
   readonly tokens?: readonly string[]
+  /** Whether it runs even if its client has hung up. A logout must not get lost because it has waited in the request queue. */
+  readonly outlivesClient?: true
 }
 
 /** The request has no session. */

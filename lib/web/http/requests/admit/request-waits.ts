@@ -1,4 +1,6 @@
 import { SessionUnavailableError } from '../../../../base/errors.js'
+import { queueOf } from '../../../../base/load/member-load.js'
+import type { RequestQueue } from '../../../../base/load/request-queue.js'
 import { steadyMs } from '../../../../base/runtime/node-clock.js'
 import type { EndTrace } from '../../../../base/trace.js'
 import { traceLoad } from '../../../../sessions/session/diagnostics.js'
@@ -36,20 +38,48 @@ interface WaitsDeps {
   open(id: string): Session | undefined
 }
 
-/** Holds a request until this member is up to date, has the client's last writes, and has loaded the session. */
+/** Holds a request until this member has time for it, is up to date, has the client's last writes, and has loaded the session. */
 export class RequestWaits {
   readonly #deps: WaitsDeps
+  readonly #queue: RequestQueue | undefined
 
   constructor(deps: WaitsDeps) {
     this.#deps = deps
+    this.#queue = queueOf(deps.sessions.manager)
   }
 
   /** Returns no promise if there is nothing to wait for. Never rejects. */
   admit(client: Client): Admission | Promise<Admission> {
     const endTrace = traceLoad(this.#deps.loader === 'gate' ? 'middleware' : 'routeCookie')
-    const admission = this.#admit(client)
+    // Libraries for WebSockets lose early messages and errors while a middleware waits.
+    const queue = client.header('upgrade')?.toLowerCase() === 'websocket' ? undefined : this.#queue
+    const turn = queue?.enter('session')
+    const admission = turn === undefined ? this.#admitInTurn(client, queue) : this.#admitAfter(turn, client)
     if (endTrace !== undefined) endWith(admission, endTrace)
     return admission
+  }
+
+  async #admitAfter(turn: Promise<void>, client: Client): Promise<Admission> {
+    await turn
+    const admission = await this.#admitInTurn(client, this.#queue)
+    const mayChange = client.method !== 'GET' && client.method !== 'HEAD'
+    return admission.kind === 'proceed' && mayChange ? { outlivesClient: true, ...admission } : admission
+  }
+
+  #admitInTurn(client: Client, queue: RequestQueue | undefined): Admission | Promise<Admission> {
+    const admission = this.#admit(client)
+    return queue !== undefined && admission instanceof Promise ? this.#resume(admission, queue) : admission
+  }
+
+  /** The waits of many requests end together, and their handlers must not all run in that turn of the event loop. */
+  async #resume(decided: Promise<Admission>, queue: RequestQueue): Promise<Admission> {
+    const admission = await decided
+    const turn = admission.kind === 'proceed' ? queue.enter('resumed') : undefined
+    if (turn === undefined) return admission
+    await turn
+    const { sessions } = this.#deps
+    if (sessions.isStopped) return this.unavailable('stopped')
+    return (await untilFresh(sessions)) ? admission : this.unavailable('stalled')
   }
 
   #admit(client: Client): Admission | Promise<Admission> {

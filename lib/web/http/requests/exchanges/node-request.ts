@@ -34,7 +34,7 @@ export class NodeRequest implements GateRequest<IncomingMessage> {
   }
 }
 
-/** Acts on an admission: calls `skip` or `proceed`, or responds. It does nothing if the client hangs up while it waits. */
+/** Acts on an admission: calls `skip` or `proceed`, or responds. It does nothing if the request is abandoned while it waits. */
 export function carryOut(
   admission: Admission | Promise<Admission>,
   res: ServerResponse,
@@ -43,7 +43,7 @@ export function carryOut(
 ): void {
   if (admission instanceof Promise) {
     callAfter(admission, decided => {
-      if (!isResponseOver(res)) carryOut(decided, res, skip, proceed)
+      if (!isAbandoned(decided, res)) carryOut(decided, res, skip, proceed)
     })
   } else if (admission.kind === 'proceed') proceed(admission)
   else if (admission.kind === 'skip') skip()
@@ -51,6 +51,11 @@ export function carryOut(
     setHead(res, admission)
     res.end()
   }
+}
+
+/** Whether a request that has waited is dropped, because its client has hung up or already has a response. */
+export function isAbandoned(admission: Admission, res: ServerResponse): boolean {
+  return admission.kind === 'proceed' && admission.outlivesClient ? res.writableEnded : isResponseOver(res)
 }
 
 /** The request's URL as the client sent it. Express and Connect shorten `url` for middleware that is mounted on a path. */

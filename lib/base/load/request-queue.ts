@@ -1,0 +1,214 @@
+import { QueueMap } from '../collections/queue-map.js'
+import type { Clock } from '../runtime/runtime.js'
+
+/**
+ * After requests have filled a turn of `turnMs`, the queue is engaged for `forMs`. Requests then run at the end of their turn, when the
+ * messages of the other members have been read.
+ */
+const ENGAGED = { turnMs: 50, forMs: 2_000 }
+/** At first only turns beyond this length are split, so that an application that sheds load by the event loop delay sees that delay. */
+const LONG_TURN_MS = 350
+/** If a backlog lasts for `afterMs`, nobody sheds load, and the turns become short. They stay so while requests wait for `waitMs`. */
+const OVERLOADED = { afterMs: 3_500, waitMs: 100 }
+const SHORT_TURN_MS = 25
+/** Measuring a turn costs a callback. It begins only after so much work in which the event loop was never idle. */
+const UNMEASURED = { ms: 20, calls: 16 }
+/** A turn can serve twice as many requests as the last one, and so many more. */
+const SPARE_CALLBACKS = 16
+/** Beyond this length of a lane, each arrival releases the oldest request. The turns then grow, which slows the clients down. */
+const LANE_MAX = 10_000
+
+/** How long one lane is served before the next. */
+const LANE_MS = 10
+const LANES = ['resumed', 'new', 'session', 'limiter', 'cache'] as const
+
+/**
+ * The lanes share the time equally. A backlog forms only in the first lane that requests meet, so their later calls do not wait behind
+ * it. That lane is `new`, unless the application awaits something else first. `resumed`: the request has left the queue before, and
+ * has since waited for another process.
+ */
+export type Lane = (typeof LANES)[number]
+
+interface QueueDeps {
+  readonly clock: Pick<Required<Clock>, 'monotonic' | 'soon' | 'next' | 'idleMs'>
+  mayEngage(): boolean
+  /** Called when the process becomes overloaded. */
+  overloaded(): void
+}
+
+interface Turn {
+  readonly beganMs: number
+  /** How long other work ran before the first request was released. */
+  otherMs?: number
+  arrived: number
+  served: number
+}
+
+/**
+ * Keeps the turns of the event loop short in a traffic peak. Node serves all waiting requests in one turn, which can take seconds. In
+ * that time a member reads and confirms nothing, so the others take it for stopped. Here the same requests wait for later turns.
+ */
+export class RequestQueue {
+  readonly #deps: QueueDeps
+  /** For each lane: the functions that release its requests, with their times of arrival. */
+  readonly #lanes = LANES.map(() => new QueueMap<() => void, number>())
+  /** The lane that is being served, and for how long it has been. */
+  #current = { at: 0, usedMs: 0 }
+  #turn: Turn | undefined
+  /** How many requests the next turn can serve. */
+  #callbacks = SPARE_CALLBACKS
+  readonly #unmeasured = { idleMs: -1, sinceMs: 0, calls: 0 }
+  #engagedUntilMs = -Infinity
+  /** For how long requests have kept queueing. */
+  #backlogMs = 0
+  #longWaitAtMs = -Infinity
+  #isArriving = false
+  /** When the request that is running now was released. */
+  #releasedAtMs: number | undefined
+
+  constructor(deps: QueueDeps) {
+    this.#deps = deps
+  }
+
+  /** Whether the running code belongs to a request that has just been released. */
+  get isServing(): boolean {
+    return this.#releasedAtMs !== undefined
+  }
+
+  /** Whether the running code belongs to a request that has just been read. */
+  get isArriving(): boolean {
+    return this.#isArriving
+  }
+
+  /** Call it when a server has read a request. Returns whether the queue is engaged. */
+  arrive(): boolean {
+    // A tick that a promise schedules comes after all other promises, and before the next socket is read.
+    if (!this.#isArriving) void Promise.resolve().then(() => this.#deps.clock.next(() => (this.#isArriving = false)))
+    this.#isArriving = true
+    return this.#isEngaged(this.#deps.clock.monotonic())
+  }
+
+  /** How long the oldest request has waited. */
+  get waitMs(): number {
+    const nowMs = this.#deps.clock.monotonic()
+    return nowMs - Math.min(...this.#lanes.map(lane => (lane.size === 0 ? nowMs : lane.get(lane.oldest()!)!)))
+  }
+
+  /** Call it before the application gets to work on a request. Returns no promise if it may do so at once. Never rejects. */
+  enter(name: Lane): Promise<void> | undefined {
+    if (this.isServing) return undefined
+    const nowMs = this.#deps.clock.monotonic()
+    if (!this.#isEngaged(nowMs) && !(this.#isTurnLong(nowMs) && this.engage())) return undefined
+    const lane = this.#lanes[LANES.indexOf(this.#isArriving ? 'new' : name)]!
+    if (lane.size >= LANE_MAX) releaseOldest(lane)
+    const turn = this.#turn ?? this.#beginTurn(nowMs, this.#callbacks)
+    turn.arrived++
+    return new Promise(resolve => lane.set(resolve, nowMs))
+  }
+
+  /** Holds back the result of a store's call. The call itself is not delayed, so calls take effect in their order. */
+  hold<T>(name: Lane, result: T | Promise<T>): T | Promise<T> {
+    if (!(result instanceof Promise)) return this.enter(name)?.then(() => result) ?? result
+    const lane = this.isServing ? 'resumed' : this.#isArriving ? 'new' : name
+    return result.then(value => this.hold(lane, value))
+  }
+
+  /** Has the next requests wait, if that is allowed. Call it when many are about to continue at once. */
+  engage(): boolean {
+    const nowMs = this.#deps.clock.monotonic()
+    if (!this.#isEngaged(nowMs)) {
+      if (!this.#deps.mayEngage()) return false
+      this.#backlogMs = 0
+    }
+    this.#engagedUntilMs = nowMs + ENGAGED.forMs
+    return true
+  }
+
+  get #isEmpty(): boolean {
+    return this.#lanes.every(lane => lane.size === 0)
+  }
+
+  get #isOverloaded(): boolean {
+    return this.#backlogMs >= OVERLOADED.afterMs
+  }
+
+  #isEngaged(nowMs: number): boolean {
+    return nowMs < this.#engagedUntilMs || (this.#turn !== undefined && !this.#isEmpty)
+  }
+
+  #isTurnLong(nowMs: number): boolean {
+    if (this.#turn !== undefined) return nowMs - this.#turn.beganMs >= ENGAGED.turnMs
+    const work = this.#unmeasured
+    const idleMs = this.#deps.clock.idleMs()
+    if (idleMs === work.idleMs) {
+      if (++work.calls < UNMEASURED.calls && nowMs - work.sinceMs < UNMEASURED.ms) return false
+      this.#beginTurn(nowMs, 0)
+    }
+    work.idleMs = idleMs
+    work.sinceMs = nowMs
+    work.calls = 0
+    return false
+  }
+
+  /**
+   * Each request is released by a callback of its own, so that its handler has run before the clock is read again.
+   * `yieldsFirst`: a turn without requests comes first. Replies to other members then leave at once, and not after all these callbacks.
+   */
+  #beginTurn(beganMs: number, callbacks: number, yieldsFirst = false): Turn {
+    const { clock } = this.#deps
+    const turn = { beganMs, arrived: 0, served: 0 }
+    const serve = (): void => this.#serve(turn)
+    const schedule = (): void => {
+      for (let left = callbacks; left > 0; left--) clock.soon(serve)
+      clock.soon(() => this.#endTurn(turn))
+    }
+    if (yieldsFirst) clock.soon(schedule)
+    else schedule()
+    this.#turn = turn
+    return turn
+  }
+
+  #serve(turn: Turn): void {
+    const nowMs = this.#endService()
+    const otherMs = (turn.otherMs ??= nowMs - turn.beganMs)
+    const sliceMs = this.#isOverloaded ? SHORT_TURN_MS : LONG_TURN_MS - otherMs
+    // Work that bypasses the queue must not starve it, so the queue gets as much time.
+    const untilMs = turn.beganMs + otherMs + Math.max(sliceMs, Math.min(otherMs, LONG_TURN_MS))
+    if (nowMs >= untilMs || this.#isEmpty) return
+    while (this.#current.usedMs >= LANE_MS || this.#lanes[this.#current.at]!.size === 0)
+      this.#current = { at: (this.#current.at + 1) % LANES.length, usedMs: 0 }
+    turn.served++
+    this.#releasedAtMs = nowMs
+    releaseOldest(this.#lanes[this.#current.at]!)
+  }
+
+  /** Charges the request that has just run to its lane. Returns the time. */
+  #endService(): number {
+    const nowMs = this.#deps.clock.monotonic()
+    this.#current.usedMs += nowMs - (this.#releasedAtMs ?? nowMs)
+    this.#releasedAtMs = undefined
+    return nowMs
+  }
+
+  #endTurn({ beganMs, otherMs = 0, arrived, served }: Turn): void {
+    const nowMs = this.#endService()
+    const turnMs = nowMs - beganMs
+    const isWaitLong = this.waitMs >= OVERLOADED.waitMs
+    if (isWaitLong) this.#longWaitAtMs = nowMs
+    if (isWaitLong || turnMs >= ENGAGED.turnMs) this.engage()
+    this.#turn = undefined
+    this.#callbacks = 2 * served + SPARE_CALLBACKS
+    if (!this.#isEmpty) this.#beginTurn(nowMs, this.#callbacks, otherMs < turnMs / 4)
+    if (this.#isOverloaded && nowMs - this.#longWaitAtMs < ENGAGED.forMs) return
+    if (this.#isOverloaded || !isWaitLong) this.#backlogMs = 0
+    // While few requests arrive, the application may be shedding the others. A pause counts as one turn.
+    else if (2 * arrived >= served) this.#backlogMs += Math.min(turnMs, LONG_TURN_MS)
+    if (this.#isOverloaded) this.#deps.overloaded()
+  }
+}
+
+function releaseOldest(lane: QueueMap<() => void, number>): void {
+  const release = lane.oldest()!
+  lane.delete(release)
+  release()
+}

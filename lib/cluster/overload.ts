@@ -1,0 +1,87 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { processWide } from '../base/library-copies.js'
+import { memberLoads } from '../base/load/member-load.js'
+import { RequestQueue } from '../base/load/request-queue.js'
+import { StallCause } from '../base/load/stall-cause.js'
+import { NodeClock } from '../base/runtime/node-clock.js'
+import type { Clock, Timer } from '../base/runtime/runtime.js'
+import { Scheduler } from '../base/runtime/scheduler.js'
+import { warn } from '../base/warnings.js'
+import { resolveReplicaOptions, sleepMsOf } from '../replication/model/options.js'
+import type { ResolvedClusterOptions } from './cluster-options.js'
+
+/** While the queue is engaged, messages of the other members get so much extra time. Late timers would show the load too late. */
+const EXTRA_MS = 100
+const REQUEST_STARTED = 'http.server.request.start'
+const RESPONSE_FINISHED = 'http.server.response.finish'
+
+const QUEUEING =
+  'This process gets more requests than it can serve, so they wait in a queue. Add servers, or shed load. ' +
+  'The queue hides the event loop delay: if the application sheds load by that delay, set the option requestQueue to false'
+const BLOCKED =
+  'Requests have kept the event loop busy for so long that other members may take this one for stopped. Add servers'
+const BYPASSED =
+  'Mount the session middleware before all expensive routes, and limit concurrent queries with a connection pool'
+const NO_QUEUE = 'Or set the option requestQueue to true, and shed load at an event loop delay of 200 ms or less'
+
+let hasUnderPressure = false
+
+/** All members of a process share its event loop, and so its queue. `isRequired`: one has set `requestQueue` to true. */
+const ofProcess: { isRequired: boolean; readonly queue: RequestQueue } = processWide('request-queue', () => ({
+  isRequired: false,
+  queue: new RequestQueue({
+    clock: new NodeClock(),
+    mayEngage,
+    overloaded: () => warn('TRIBELINE_OVERLOAD', QUEUEING),
+  }),
+}))
+
+/** @fastify/under-pressure usually sheds load only after turns of a second, which the queue prevents. It can be loaded at any time. */
+function mayEngage(): boolean {
+  if (ofProcess.isRequired || hasUnderPressure) return ofProcess.isRequired
+  // Bundlers would try to follow an imported `createRequire`.
+  const loaded = process.getBuiltinModule('node:module').createRequire(process.execPath).cache
+  hasUnderPressure = Object.keys(loaded ?? {}).some(path => /[\\/]under-pressure[\\/]/.test(path))
+  return !hasUnderPressure
+}
+
+/** Gives a cluster its request queue, and finds the cause of its stalls until the result is cancelled. */
+export function watchOverload(
+  cluster: { readonly sessions: { readonly fresh: boolean } },
+  clock: Clock,
+  { mode, requestQueue, replication }: ResolvedClusterOptions,
+): Timer | undefined {
+  // Nobody waits for a client or a standalone process, and in a simulation code takes no time.
+  if (mode !== undefined || !(clock instanceof NodeClock)) return undefined
+  const options = resolveReplicaOptions(replication)
+  const queue = requestQueue === false ? undefined : ofProcess.queue
+  const stalls = new StallCause(clock, options, () => cluster.sessions.fresh)
+  ofProcess.isRequired ||= requestQueue === true
+  for (const owner of [cluster, cluster.sessions]) memberLoads.set(owner, { queue, stalls })
+  const progress = (): void => void stalls.progress()
+  const scheduler = Scheduler.of(clock)
+  const arrive = (): void => {
+    if (queue?.arrive() === true) scheduler.allowExtra(EXTRA_MS)
+  }
+  subscribe(REQUEST_STARTED, arrive)
+  subscribe(RESPONSE_FINISHED, progress)
+  const ticker = scheduler.add({
+    tickMs: options.tickMs,
+    sleepMs: sleepMsOf(options),
+    isBusy: () => false,
+    run() {
+      const cause = stalls.tick()
+      if (cause === undefined) return
+      // Requests wait until the member has caught up. If they all continued in one turn, that would be the next stall.
+      const hasQueue = queue?.engage() === true
+      if (cause === 'load') warn('TRIBELINE_OVERLOAD', `${BLOCKED}. ${hasQueue ? BYPASSED : NO_QUEUE}`)
+    },
+  })
+  return {
+    cancel() {
+      ticker.cancel()
+      unsubscribe(REQUEST_STARTED, arrive)
+      unsubscribe(RESPONSE_FINISHED, progress)
+    },
+  }
+}

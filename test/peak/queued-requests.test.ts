@@ -1,0 +1,201 @@
+// What the request queue must not break. All members of a process share the queue, so these tests run one at a time.
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { once } from 'node:events'
+import { createServer, type IncomingMessage, type RequestListener, request, type ServerResponse } from 'node:http'
+import { text } from 'node:stream/consumers'
+import test, { type ExecutionContext } from 'ava'
+import sinon from 'sinon'
+import { queueOf } from '../../lib/base/load/member-load.js'
+import { type Cluster, type ClusterOptions, createCluster, type Interceptor } from '../../lib/index.js'
+import { KeyvTribeline } from '../../lib/state/keyv.js'
+import { RateLimitStore } from '../../lib/state/rate-limit.js'
+import session from '../../lib/web/http/express-session.js'
+import { FastifySessionStore } from '../../lib/web/http/fastify.js'
+import { Browser, secret } from '../conformance/adapter-suite.js'
+import { mounts } from '../conformance/mounts.js'
+import { libraries } from '../conformance/session-libraries.js'
+import { httpGet, portWithoutTimeouts } from '../helpers/http-client.js'
+import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+
+const BURST = 12
+
+async function start(t: ExecutionContext, options: ClusterOptions = {}): Promise<Cluster> {
+  const cluster = await createCluster({
+    membership: { service: 'static', members: [] },
+    receiver: { address: '127.0.0.1', port: 0 },
+    replication: { joinTimeoutMs: 10, stallFenceMs: 60_000 },
+    ...options,
+  })
+  t.teardown(() => cluster.leave())
+  return cluster
+}
+
+async function listen(t: ExecutionContext, listener: RequestListener): Promise<number> {
+  const server = createServer(listener)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => server.close().closeAllConnections())
+  return portWithoutTimeouts(server)
+}
+
+function block(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+}
+
+/** Puts pages of 100 ms ahead of the request that is arriving. Resolves when they are served. */
+function backlog(cluster: Cluster, length: number): Promise<unknown> {
+  const queue = queueOf(cluster)!
+  queue.engage()
+  return Promise.all(Array.from({ length }, () => queue.enter('new')?.then(() => block(100))))
+}
+
+/** Sends a burst of requests for pages of 60 ms. Returns the most that one turn of the event loop has served. */
+async function mostPerTurn(serve: (page: (url: string) => undefined) => Promise<number>): Promise<number> {
+  let [inTurn, most] = [0, 0]
+  const port = await serve(url => {
+    if (url !== '/slow') return
+    if (inTurn++ === 0) setTimeout(() => (inTurn = 0))
+    most = Math.max(most, inTurn)
+    block(60)
+  })
+  const browser = new Browser(port)
+  await browser.get('/?cart=1')
+  // The first burst opens the connections.
+  for (const url of ['/', '/slow']) await Promise.all(Array.from({ length: BURST }, () => browser.get(url)))
+  return most
+}
+
+const isSplit = (most: number): boolean => most > 0 && most <= 7
+
+for (const { name, serve } of mounts) {
+  test.serial(`${name} serves a burst in several turns`, async t => {
+    const cluster = await start(t)
+    t.true(isSplit(await mostPerTurn(page => serve(t, { cluster }, page))))
+  })
+}
+
+for (const { name, serve } of libraries) {
+  test.serial(`${name} without routeCookie serves a burst in several turns`, async t => {
+    const cluster = await start(t)
+    const most = await mostPerTurn(page =>
+      serve(t, cluster, async (url, bag) => page(Object.assign(bag, { url }).url), { cookie: { secure: false } }),
+    )
+    t.true(isSplit(most))
+  })
+}
+
+for (const store of ['cache', 'limiter']) {
+  test.serial(`a ${store} serves a burst in several turns`, async t => {
+    const cluster = await start(t)
+    const [cache, limiter] = [new KeyvTribeline({ cluster }), new RateLimitStore({ cluster })]
+    const call = (): Promise<unknown> => (store === 'cache' ? cache.get('key') : limiter.increment('key'))
+    t.true(isSplit(await mostPerTurn(page => listen(t, (req, res) => call().then(() => res.end(page(req.url!)))))))
+  })
+}
+
+test.serial('requestQueue: false serves a burst in one turn', async t => {
+  const cluster = await start(t, { requestQueue: false })
+  t.is(await mostPerTurn(page => mounts[0]!.serve(t, { cluster }, page)), BURST)
+  await t.throwsAsync(start(t, { requestQueue: 'off' as never }), { message: /requestQueue/ })
+})
+
+test.serial('a queued request keeps its context and its body, also under fake timers', async t => {
+  const cluster = await start(t)
+  const [sessions, context] = [session({ cluster, secret }), new AsyncLocalStorage<string>()]
+  const port = await listen(t, (req, res) => {
+    const timers = sinon.useFakeTimers({ toFake: ['setTimeout', 'setImmediate'] })
+    let hasWaited = false
+    void backlog(cluster, 5).then(() => (hasWaited = true))
+    context.run('tenant', sessions, req, res, async () => {
+      timers.restore()
+      res.end(`${hasWaited} ${context.getStore()} ${(await text(req)).length}`)
+    })
+  })
+  const [response] = await once(request({ host: '127.0.0.1', port, method: 'POST' }).end('x'.repeat(1e6)), 'response')
+  t.is(await text(response), 'true tenant 1000000')
+})
+
+test.serial('a WebSocket upgrade does not wait', async t => {
+  const cluster = await start(t)
+  const sessions = session({ cluster, secret })
+  const port = await listen(t, (req, res) => {
+    let hasWaited = false
+    void backlog(cluster, 1)
+    sessions(req, res, () => res.end(String(hasWaited)))
+    hasWaited = true
+  })
+  t.is((await httpGet(port, '/', { upgrade: 'WebSocket' })).text, 'false')
+})
+
+for (const [method, expected] of [
+  ['GET', []],
+  ['POST', ['POST']],
+] as const) {
+  test.serial(
+    `a queued ${method} request ${expected.length ? 'runs' : 'is dropped'} if its client hangs up`,
+    async t => {
+      const cluster = await start(t)
+      const sessions = session({ cluster, secret })
+      const handled: unknown[] = []
+      const port = await listen(t, (req: IncomingMessage, res: ServerResponse) => {
+        void backlog(cluster, 8)
+        sessions(req, res, () => res.end(String(handled.push(req.method))))
+        sent.destroy()
+      })
+      const sent = request({ host: '127.0.0.1', port, method }).end()
+      await once(sent, 'error')
+      await until(() => queueOf(cluster)!.waitMs === 0)
+      t.deepEqual(handled, [...expected])
+    },
+  )
+}
+
+test.serial('a drain waits for queued requests, even if it does not know their server', async t => {
+  const cluster = await start(t)
+  const sessions = session({ cluster, secret })
+  const port = await listen(t, (req, res) => {
+    void backlog(cluster, 12)
+    sessions(req, res, () => res.end('served'))
+    void cluster.drain({ graceMs: 0, handOverTimeoutMs: 0 })
+  })
+  t.is((await httpGet(port, '/', {})).text, 'served')
+})
+
+test.serial('direct calls take effect at once and in their order', async t => {
+  const cluster = await start(t)
+  const cache = new KeyvTribeline({ cluster })
+  await cache.set('key', 1)
+  void backlog(cluster, 1)
+  const calls = [cache.get('key'), cache.set('key', 2), cache.get('key'), cache.delete('key'), cache.get('key')]
+  t.is(cluster.map('keyv').size, 0)
+  const loaded = sinon.spy()
+  new FastifySessionStore({ cluster }).get('unknown', loaded)
+  t.true(loaded.calledOnce)
+  t.deepEqual(await Promise.all(calls), [1, undefined, 2, true, undefined])
+})
+
+test.serial('the wait in the queue lowers the weight for rebalancing', async t => {
+  const cluster = await start(t, { rebalance: { waitMs: 1_000 } })
+  const before = cluster.rebalancer!.stats().weight
+  await backlog(cluster, 60)
+  t.true(cluster.rebalancer!.stats().weight < before)
+})
+
+test.serial('stale sessions cause one warning, which names the remedy', async t => {
+  const warnings: string[] = []
+  process.on('warning', ({ message }) => warnings.push(message))
+  let isLosing = false
+  const loss: Interceptor = {
+    name: 'loss',
+    receive: (message, from, next) => (isLosing ? 'applied' : next(message, from)),
+  }
+  const join = loopbackGroup(t)
+  const members = [await join('a'), await join('b', { interceptors: [loss] })]
+  const [atA, atB] = await Promise.all(members.map(cluster => mounts[0]!.serve(t, { cluster })))
+  const browser = new Browser(atA!)
+  await browser.get('/?cart=1')
+  isLosing = true
+  await browser.get('/?cart=2')
+  for (const _ of [1, 2]) t.is((await browser.at(atB!, '/')).text, '{"cart":1}')
+  isLosing = false
+  t.is(warnings.filter(message => /may lack its last change.*Add servers/.test(message)).length, 1)
+})

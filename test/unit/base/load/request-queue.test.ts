@@ -1,0 +1,171 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { setImmediate as settled } from 'node:timers/promises'
+import test from 'ava'
+import { type Lane, RequestQueue } from '../../../../lib/base/load/request-queue.js'
+
+/** An event loop in which only pages take time. */
+class Loop {
+  nowMs = 0
+  idleMs = 0
+  mayEngage = true
+  overloads = 0
+  callbacks: (() => void)[] = []
+  /** The requests that the next turn reads. */
+  readonly input: (() => unknown)[] = []
+  readonly queue = new RequestQueue({
+    clock: {
+      monotonic: () => this.nowMs,
+      idleMs: () => this.idleMs,
+      soon: run => this.callbacks.push(run),
+      next: run => process.nextTick(run),
+    },
+    mayEngage: () => this.mayEngage,
+    overloaded: () => this.overloads++,
+  })
+
+  async page(lane: Lane = 'session'): Promise<void> {
+    await this.queue.enter(lane)
+    this.nowMs += 10
+  }
+
+  /** Each visitor asks for one page after the other, for as long as it stays. */
+  crowd(visitors: number, stays = (): boolean => true, lane?: Lane): void {
+    const visit = (): unknown => stays() && this.page(lane).then(() => this.input.push(visit))
+    this.input.push(...Array.from({ length: visitors }, () => visit))
+  }
+
+  /** Returns the length of the longest turn. */
+  async run(forMs: number, { announces = true, otherMs = 0 } = {}): Promise<number> {
+    let longestMs = 0
+    for (const untilMs = this.nowMs + forMs; this.nowMs < untilMs; ) {
+      if (this.input.length + this.callbacks.length === 0) {
+        this.idleMs += untilMs - this.nowMs
+        this.nowMs = untilMs
+      }
+      const beganMs = this.nowMs
+      this.nowMs += otherMs
+      for (const request of this.input.splice(0)) {
+        if (announces) this.queue.arrive()
+        await settled(void request())
+      }
+      for (const run of this.callbacks.splice(0)) await settled(run())
+      longestMs = Math.max(longestMs, this.nowMs - beganMs)
+    }
+    return longestMs
+  }
+}
+
+test('below saturation, no request waits and no callback is scheduled', async t => {
+  const loop = new Loop()
+  for (let request = 0; request < 100; request++) {
+    t.is(loop.queue.hold('limiter', 1), 1)
+    t.is(loop.queue.enter('session'), undefined)
+    t.is(loop.callbacks.length, 0)
+    loop.nowMs += 95
+    await loop.run(5)
+  }
+})
+
+for (const visitors of [4, 10, 20, 30]) {
+  test(`the turns of ${visitors} visitors keep their length, so that load shedding sees them`, async t => {
+    const loop = new Loop()
+    loop.crowd(visitors)
+    await loop.run(5_000)
+    t.deepEqual([await loop.run(2_000), loop.overloads], [10 * visitors, 0])
+  })
+}
+
+for (const visitors of [60, 130, 1_000]) {
+  test(`${visitors} visitors first get bounded turns and then short ones, in each peak`, async t => {
+    const loop = new Loop()
+    for (const peak of [1, 2]) {
+      let stays = true
+      loop.crowd(visitors, () => stays)
+      t.is(await loop.run(3_000), 350)
+      await loop.run(2_000)
+      t.deepEqual([await loop.run(3_000), loop.overloads], [30, peak])
+      t.true(loop.queue.waitMs > 500)
+      stays = false
+      await loop.run(15_000)
+      t.deepEqual([loop.queue.waitMs, loop.queue.enter('session')], [0, undefined])
+    }
+  })
+}
+
+test('the turns stay long while the application sheds new requests', async t => {
+  const loop = new Loop()
+  loop.crowd(1_000, () => loop.nowMs < 2_000)
+  await loop.run(8_000)
+  t.deepEqual([await loop.run(1_000), loop.overloads], [350, 0])
+})
+
+test('a queue that may not engage changes nothing', async t => {
+  const loop = Object.assign(new Loop(), { mayEngage: false })
+  loop.crowd(130)
+  await loop.run(5_000)
+  t.is(await loop.run(1_000), 1_300)
+})
+
+test('new requests keep their order and their context, whichever store they call', async t => {
+  const loop = new Loop()
+  const context = new AsyncLocalStorage<number>()
+  const ids = Array.from({ length: 200 }, (_, id) => id)
+  const served: unknown[] = []
+  const visit = (lane: Lane): unknown => loop.page(lane).then(() => served.push(context.getStore()))
+  for (const id of ids) loop.input.push(() => context.run(id, visit, id % 7 === 0 ? 'cache' : 'session'))
+  await loop.run(3_000)
+  context.disable()
+  t.deepEqual(served, ids)
+})
+
+for (const [lane, announces] of [
+  ['session', true],
+  ['cache', true],
+  ['session', false],
+  ['limiter', false],
+] as const) {
+  test(`a page with 100 calls waits once behind a backlog at the ${lane}, ${announces ? 'with' : 'without'} node:http`, async t => {
+    const loop = new Loop()
+    loop.crowd(400, undefined, lane)
+    await loop.run(6_000, { announces })
+    const timesMs: number[] = []
+    loop.input.push(async () => {
+      await loop.queue.enter(lane)
+      timesMs.push(loop.nowMs)
+      for (let call = 0; call < 50; call++) await loop.queue.hold('cache', Promise.resolve())
+      timesMs.push(loop.nowMs)
+      for (let call = 0; call < 50; call++) {
+        await new Promise<void>(resolve => loop.callbacks.push(resolve))
+        await loop.queue.hold('cache', 'after a query')
+      }
+      timesMs.push(loop.nowMs)
+    })
+    await loop.run(7_000, { announces })
+    t.deepEqual([timesMs.length, timesMs[1]], [3, timesMs[0]])
+  })
+}
+
+test('results that arrive together continue in several turns', async t => {
+  const loop = new Loop()
+  const reply = new Promise<void>(resolve => loop.callbacks.push(resolve))
+  loop.queue.engage()
+  for (let call = 0; call < 130; call++)
+    void Promise.resolve(loop.queue.hold('cache', reply)).then(() => (loop.nowMs += 10))
+  t.is(await loop.run(2_000), 350)
+})
+
+test('work that bypasses the queue leaves it half of the time', async t => {
+  const loop = new Loop()
+  loop.crowd(130)
+  await loop.run(6_000, { otherMs: 200 })
+  t.deepEqual([await loop.run(2_000, { otherMs: 200 }), loop.overloads], [400, 1])
+})
+
+test('a lane holds at most 10,000 requests', async t => {
+  const { queue } = new Loop()
+  const released: number[] = []
+  queue.engage()
+  for (let id = 0; id < 10_003; id++) void queue.enter('session')?.then(() => released.push(id))
+  await settled()
+  t.deepEqual(released, [0, 1, 2])
+})
