@@ -18,6 +18,13 @@ export const ACCEPTED: readonly Accepted[] = [
     reason: RESET,
   },
   {
+    scenario: 'rate-limit 3 far broken-link',
+    result: 'stale',
+    atMost: 1,
+    reason:
+      'Hits cross a broken link only by repair through the third member. 0.3.0 has this stale read too, but not with every seed',
+  },
+  {
     scenario: 'pubsub 8 hot broken-link',
     result: 'agreeMs',
     atMost: 15_000,

@@ -307,7 +307,18 @@ test('the manual has the defaults of createCluster', t => {
   const spread = { ...sessions, ...limit, ...PLACEMENT_DEFAULTS, ...BACKUP_TIME_DEFAULTS, quorum }
   const all = defaults({ ...plain, replication: tuning, sessions: spread, users, rebalance: REBALANCE_DEFAULTS })
   const table = documented(CLUSTER)
-  const others = ['codec', 'secret', 'tls', 'plain', 'interceptors', 'logger', 'mode', 'persist', 'runtime']
+  const others = [
+    'codec',
+    'secret',
+    'tls',
+    'plain',
+    'interceptors',
+    'logger',
+    'mode',
+    'persist',
+    'requestQueue',
+    'runtime',
+  ]
   const objects = ['sessions.home', 'sessions.storage', 'replication.rules']
   t.deepEqual([...table.keys()].toSorted(), [...others, ...objects, ...all.map(([option]) => option)].toSorted())
   for (const [option, fallback] of all) if (!IN_WORDS.has(option)) t.is(table.get(option), String(fallback), option)
