@@ -161,6 +161,20 @@ test('work that bypasses the queue leaves it half of the time', async t => {
   t.deepEqual([await loop.run(2_000, { otherMs: 200 }), loop.overloads], [400, 1])
 })
 
+for (let otherMs = 100; otherMs <= 900; otherMs += 200) {
+  test(`beside a job that blocks each turn for ${otherMs} ms, 200 cheap requests a turn cause no backlog`, async t => {
+    const loop = new Loop()
+    loop.queue.engage()
+    let longestMs = 0
+    for (let turn = 0; turn < 20; turn++) {
+      loop.input.push(() => Array.from({ length: 200 }, () => loop.queue.enter('session')))
+      await loop.run(1, { otherMs })
+      if (turn >= 10) longestMs = Math.max(longestMs, loop.queue.waitMs)
+    }
+    t.true(longestMs <= otherMs, `${longestMs} ms`)
+  })
+}
+
 test('a lane holds at most 10,000 requests', async t => {
   const { queue } = new Loop()
   const released: number[] = []
