@@ -133,7 +133,8 @@ export interface ClusterOptions extends SecurityOptions {
   readonly rebalance?: RebalanceOptions
   /**
    * Whether requests wait in a queue while this process is overloaded, so that it keeps responding to the other members. The queue
-   * hides the event loop delay from libraries that shed load. Default: true, unless `@fastify/under-pressure` is loaded.
+   * hides the event loop delay from libraries that shed load. Default: true, unless `@fastify/under-pressure` is loaded, or
+   * toobusy-js has a `maxLag` above 100 ms.
    */
   readonly requestQueue?: boolean | undefined
   /** How many sessions one principal (user) may have at a time. Default: no limit. */

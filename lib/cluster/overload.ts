@@ -1,4 +1,5 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { IncomingMessage } from 'node:http'
 import { processWide } from '../base/library-copies.js'
 import { memberLoads } from '../base/load/member-load.js'
 import { RequestQueue } from '../base/load/request-queue.js'
@@ -17,14 +18,17 @@ const RESPONSE_FINISHED = 'http.server.response.finish'
 
 const QUEUEING =
   'This process gets more requests than it can serve, so they wait in a queue. Add servers, or shed load. ' +
-  'The queue hides the event loop delay: if the application sheds load by that delay, set the option requestQueue to false'
+  'The queue hides the event loop delay: if that has stopped your load shedding, set the option requestQueue to false'
 const BLOCKED =
   'Requests have kept the event loop busy for so long that other members may take this one for stopped. Add servers'
 const BYPASSED =
   'Mount the session middleware before all expensive routes, and limit concurrent queries with a connection pool'
-const NO_QUEUE = 'Or set the option requestQueue to true, and shed load at an event loop delay of 200 ms or less'
+const NO_QUEUE = 'Or set the option requestQueue to true, and shed load at an event loop delay of 100 ms or less'
 
-let hasUnderPressure = false
+/** The highest `maxLag` of toobusy-js that the long turns of the queue exceed by enough. */
+const MAX_LAG_MS = 100
+
+let shedsLate = false
 
 /** All members of a process share its event loop, and so its queue. `isRequired`: one has set `requestQueue` to true. */
 const ofProcess: { isRequired: boolean; readonly queue: RequestQueue } = processWide('request-queue', () => ({
@@ -36,13 +40,15 @@ const ofProcess: { isRequired: boolean; readonly queue: RequestQueue } = process
   }),
 }))
 
-/** @fastify/under-pressure usually sheds load only after turns of a second, which the queue prevents. It can be loaded at any time. */
+/** The queue prevents the long delays at which some libraries begin to shed load. Those can be loaded at any time. */
 function mayEngage(): boolean {
-  if (ofProcess.isRequired || hasUnderPressure) return ofProcess.isRequired
+  if (ofProcess.isRequired || shedsLate) return ofProcess.isRequired
   // Bundlers would try to follow an imported `createRequire`.
-  const loaded = process.getBuiltinModule('node:module').createRequire(process.execPath).cache
-  hasUnderPressure = Object.keys(loaded ?? {}).some(path => /[\\/]under-pressure[\\/]/.test(path))
-  return !hasUnderPressure
+  const loaded = process.getBuiltinModule('node:module').createRequire(process.execPath).cache ?? {}
+  shedsLate = Object.keys(loaded).some(path =>
+    path.endsWith('toobusy.js') ? loaded[path]?.exports.maxLag?.() > MAX_LAG_MS : /[\\/]under-pressure[\\/]/.test(path),
+  )
+  return !shedsLate
 }
 
 /** Gives a cluster its request queue, and finds the cause of its stalls until the result is cancelled. */
@@ -60,8 +66,8 @@ export function watchOverload(
   for (const owner of [cluster, cluster.sessions]) memberLoads.set(owner, { queue, stalls })
   const progress = (): void => void stalls.progress()
   const scheduler = Scheduler.of(clock)
-  const arrive = (): void => {
-    if (queue?.arrive() === true) scheduler.allowExtra(EXTRA_MS)
+  const arrive = (message: unknown): void => {
+    if (queue?.arrive((message as { request: IncomingMessage }).request) === true) scheduler.allowExtra(EXTRA_MS)
   }
   subscribe(REQUEST_STARTED, arrive)
   subscribe(RESPONSE_FINISHED, progress)

@@ -120,8 +120,9 @@ test.serial('a new server is not ready without the sessions of one that is busy 
 const SHEDDERS: readonly (readonly [Application, visitors: number])[] = [
   [{ shedder: 'toobusy-js' }, 60],
   [{ shedder: 'toobusy-js' }, 500],
+  [{ shedder: 'toobusy-js', maxEventLoopDelay: 300 }, 150],
   [{ shedder: '@fastify/under-pressure' }, 150],
-  [{ shedder: '@fastify/under-pressure', maxEventLoopDelay: 200, options: { requestQueue: true } }, 150],
+  [{ shedder: '@fastify/under-pressure', maxEventLoopDelay: 100, options: { requestQueue: true } }, 150],
 ]
 
 for (const [application, visitors] of SHEDDERS) {

@@ -1,20 +1,24 @@
 // What the request queue must not break. All members of a process share the queue, so these tests run one at a time.
+
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
-import { createServer, type IncomingMessage, type RequestListener, request, type ServerResponse } from 'node:http'
+import { createServer, IncomingMessage, type RequestListener, request, ServerResponse } from 'node:http'
+import { Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
+import { setTimeout as delay } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import sinon from 'sinon'
 import { queueOf } from '../../lib/base/load/member-load.js'
 import { type Cluster, type ClusterOptions, createCluster, type Interceptor } from '../../lib/index.js'
 import { KeyvTribeline } from '../../lib/state/keyv.js'
 import { RateLimitStore } from '../../lib/state/rate-limit.js'
-import session from '../../lib/web/http/express-session.js'
+import { routeCookie, TribelineStore } from '../../lib/web/http/express.js'
+import session, { sessionOf } from '../../lib/web/http/express-session.js'
 import { FastifySessionStore } from '../../lib/web/http/fastify.js'
 import { Browser, secret } from '../conformance/adapter-suite.js'
 import { mounts } from '../conformance/mounts.js'
 import { libraries } from '../conformance/session-libraries.js'
-import { httpGet, portWithoutTimeouts } from '../helpers/http-client.js'
+import { httpGet, portWithoutTimeouts, serverAt } from '../helpers/http-client.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 
 const BURST = 12
@@ -45,7 +49,7 @@ function block(ms: number): void {
 function backlog(cluster: Cluster, length: number): Promise<unknown> {
   const queue = queueOf(cluster)!
   queue.engage()
-  return Promise.all(Array.from({ length }, () => queue.enter('new')?.then(() => block(100))))
+  return Promise.all(Array.from({ length }, () => queue.enter('new', { headers: {} } as never)?.then(() => block(100))))
 }
 
 /** Sends a burst of requests for pages of 60 ms. Returns the most that one turn of the event loop has served. */
@@ -114,40 +118,89 @@ test.serial('a queued request keeps its context and its body, also under fake ti
   t.is(await text(response), 'true tenant 1000000')
 })
 
-test.serial('a WebSocket upgrade does not wait', async t => {
-  const cluster = await start(t)
-  const sessions = session({ cluster, secret })
-  const port = await listen(t, (req, res) => {
+for (const [title, headers] of [
+  ['a WebSocket upgrade', { connection: 'upgrade', upgrade: 'WebSocket' }],
+  ['a request whose body is already flowing', { 'content-length': 1 }],
+] as const) {
+  test.serial(`${title} waits neither at the middleware nor at a store behind it`, async t => {
+    const cluster = await start(t)
+    const [route, store] = [routeCookie({ cluster, secret }), new TribelineStore({ cluster })]
     let hasWaited = false
-    void backlog(cluster, 1)
-    sessions(req, res, () => res.end(String(hasWaited)))
-    hasWaited = true
+    const handle = (req: IncomingMessage): void => {
+      void backlog(cluster, 8).then(() => (hasWaited = true))
+      route(req.resume(), new ServerResponse(req), () => store.get('unknown', () => req.socket.end()))
+    }
+    const port = await listen(t, handle)
+    serverAt(port).on('upgrade', handle)
+    const get = sinon.spy(cluster.sessions, 'find')
+    request({ host: '127.0.0.1', port, headers })
+      .on('error', () => {})
+      .flushHeaders()
+    await until(() => get.called)
+    t.true(queueOf(cluster)!.waitMs > 0)
+    await until(() => hasWaited)
   })
-  t.is((await httpGet(port, '/', { upgrade: 'WebSocket' })).text, 'false')
+}
+
+for (const [title, options, body, runs] of [
+  ['GET without a cookie', {}, '', false],
+  ['GET with a cookie', { headers: { cookie: 'a=b' } }, '', true],
+  ['POST', { method: 'POST' }, '', true],
+  ['POST with a body', { method: 'POST' }, 'csrf=token', true],
+] as const) {
+  test.serial(`a queued ${title} ${runs ? 'runs' : 'is dropped'} if its client hangs up`, async t => {
+    const cluster = await start(t)
+    const sessions = session({ cluster, secret })
+    const bodies: unknown[] = []
+    const port = await listen(t, (req, res) => {
+      void backlog(cluster, 12)
+      sessions(req, res, async () => res.end(String(bodies.push(body && (await text(req))))))
+      sent.destroy()
+    })
+    const sent = request({ host: '127.0.0.1', port, ...options }).end(body)
+    await once(sent, 'error')
+    await until(() => queueOf(cluster)!.waitMs === 0)
+    t.deepEqual(bodies, runs ? [body] : [])
+  })
+}
+
+test.serial('a queued request continues while process.nextTick is faked', async t => {
+  const cluster = await start(t)
+  const req = new IncomingMessage(new Socket())
+  void backlog(cluster, 1)
+  const timers = sinon.useFakeTimers({ toFake: ['nextTick'] })
+  const passed = new Promise(resolve => session({ cluster, secret })(req, new ServerResponse(req), resolve))
+  t.is(await passed.finally(() => timers.restore()), undefined)
 })
 
-for (const [method, expected] of [
-  ['GET', []],
-  ['POST', ['POST']],
-] as const) {
-  test.serial(
-    `a queued ${method} request ${expected.length ? 'runs' : 'is dropped'} if its client hangs up`,
-    async t => {
-      const cluster = await start(t)
-      const sessions = session({ cluster, secret })
-      const handled: unknown[] = []
-      const port = await listen(t, (req: IncomingMessage, res: ServerResponse) => {
-        void backlog(cluster, 8)
-        sessions(req, res, () => res.end(String(handled.push(req.method))))
-        sent.destroy()
-      })
-      const sent = request({ host: '127.0.0.1', port, method }).end()
-      await once(sent, 'error')
-      await until(() => queueOf(cluster)!.waitMs === 0)
-      t.deepEqual(handled, [...expected])
-    },
+test.serial('pages that render after their login is acknowledged run in several turns', async t => {
+  const cluster = await start(t)
+  await start(t, { membership: { service: 'static', members: [`127.0.0.1:${cluster.channel.local.port}`] } })
+  await until(() => cluster.members.length > 0)
+  const most = await mostPerTurn(page =>
+    listen(t, (req, res) => {
+      delete req.headers.cookie
+      queueOf(cluster)!.engage()
+      session({ cluster, secret })(req, res, () =>
+        sessionOf(req)!
+          .login('ann')
+          .then(() => res.end(page(req.url!))),
+      )
+    }),
   )
-}
+  t.true(isSplit(most))
+})
+
+test.serial('queued reads of a cache see the writes of the requests ahead of them', async t => {
+  const cluster = await start(t)
+  const cache = new KeyvTribeline({ cluster })
+  await cache.set('count', 0)
+  // Code that the queue has just released would not wait again.
+  await delay(0)
+  void backlog(cluster, 1)
+  await Promise.all(Array.from({ length: 50 }, async () => cache.set('count', (await cache.get<number>('count'))! + 1)))
+  t.is(await cache.get('count'), 50)
+})
 
 test.serial('a drain waits for queued requests, even if it does not know their server', async t => {
   const cluster = await start(t)
@@ -164,6 +217,7 @@ test.serial('direct calls take effect at once and in their order', async t => {
   const cluster = await start(t)
   const cache = new KeyvTribeline({ cluster })
   await cache.set('key', 1)
+  await delay(0)
   void backlog(cluster, 1)
   const calls = [cache.get('key'), cache.set('key', 2), cache.get('key'), cache.delete('key'), cache.get('key')]
   t.is(cluster.map('keyv').size, 0)

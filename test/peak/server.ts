@@ -25,7 +25,7 @@ export interface Application {
   readonly hasStore?: boolean
   /** Sheds load with the settings of that library's README. */
   readonly shedder?: 'toobusy-js' | '@fastify/under-pressure'
-  /** Replaces that setting of under-pressure. */
+  /** Replaces the library's limit. */
   readonly maxEventLoopDelay?: number
   /** Each page awaits a query of 5 ms before it renders. So many queries run at once. */
   readonly poolSize?: number
@@ -53,10 +53,11 @@ function render(ms = 10): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 }
 
-function expressApp({ hasStore, shedder, poolSize = 0, renderMs }: Application): RequestListener {
+function expressApp({ hasStore, shedder, maxEventLoopDelay, poolSize = 0, renderMs }: Application): RequestListener {
   const app = express().get('/ready', readyHandler(cluster))
   app.use('/admin', adminHandler(cluster, { authorize: () => ['read'] }))
   const isTooBusy = shedder && load(shedder)
+  isTooBusy?.maxLag(maxEventLoopDelay)
   if (isTooBusy) app.use((_, res, next) => (isTooBusy() ? res.sendStatus(503) : next()))
   const pool = Array.from({ length: poolSize }, () => Promise.resolve())
   const page = (name: string, work: (key: string, req: Request) => unknown): unknown =>

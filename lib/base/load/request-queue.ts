@@ -1,5 +1,7 @@
+import type { IncomingMessage } from 'node:http'
 import { QueueMap } from '../collections/queue-map.js'
 import type { Clock } from '../runtime/runtime.js'
+import { keepBody, mustNotWait } from './waiting-request.js'
 
 /**
  * After requests have filled a turn of `turnMs`, the queue is engaged for `forMs`. Requests then run at the end of their turn, when the
@@ -62,7 +64,8 @@ export class RequestQueue {
   /** For how long requests have kept queueing. */
   #backlogMs = 0
   #longWaitAtMs = -Infinity
-  #isArriving = false
+  #requestAtMs = -Infinity
+  #arriving: IncomingMessage | undefined
   /** When the request that is running now was released. */
   #releasedAtMs: number | undefined
 
@@ -75,17 +78,19 @@ export class RequestQueue {
     return this.#releasedAtMs !== undefined
   }
 
-  /** Whether the running code belongs to a request that has just been read. */
-  get isArriving(): boolean {
-    return this.#isArriving
+  /** The request to which the running code belongs, if it has just been read. */
+  get arriving(): IncomingMessage | undefined {
+    return this.#arriving
   }
 
   /** Call it when a server has read a request. Returns whether the queue is engaged. */
-  arrive(): boolean {
+  arrive(request: IncomingMessage): boolean {
+    const { clock } = this.#deps
     // A tick that a promise schedules comes after all other promises, and before the next socket is read.
-    if (!this.#isArriving) void Promise.resolve().then(() => this.#deps.clock.next(() => (this.#isArriving = false)))
-    this.#isArriving = true
-    return this.#isEngaged(this.#deps.clock.monotonic())
+    if (this.#arriving === undefined) void Promise.resolve().then(() => clock.next(() => (this.#arriving = undefined)))
+    this.#arriving = request
+    this.#requestAtMs = clock.monotonic()
+    return this.#isEngaged(this.#requestAtMs)
   }
 
   /** How long the oldest request has waited. */
@@ -95,22 +100,30 @@ export class RequestQueue {
   }
 
   /** Call it before the application gets to work on a request. Returns no promise if it may do so at once. Never rejects. */
-  enter(name: Lane): Promise<void> | undefined {
+  enter(name: Lane, request: IncomingMessage | undefined = this.#arriving): Promise<void> | undefined {
     if (this.isServing) return undefined
     const nowMs = this.#deps.clock.monotonic()
+    if (name === 'session') this.#requestAtMs = nowMs
+    if (request !== undefined && mustNotWait(request)) {
+      // Its next calls must not wait either, and Node does not announce an upgrade.
+      this.arrive(request)
+      return undefined
+    }
     if (!this.#isEngaged(nowMs) && !(this.#isTurnLong(nowMs) && this.engage())) return undefined
-    const lane = this.#lanes[LANES.indexOf(this.#isArriving ? 'new' : name)]!
+    const lane = this.#lanes[LANES.indexOf(this.#arriving ? 'new' : name)]!
     if (lane.size >= LANE_MAX) releaseOldest(lane)
     const turn = this.#turn ?? this.#beginTurn(nowMs, this.#callbacks)
     turn.arrived++
-    return new Promise(resolve => lane.set(resolve, nowMs))
+    const wait = new Promise<void>(resolve => lane.set(resolve, nowMs))
+    if (request !== undefined) keepBody(request, wait)
+    return wait
   }
 
   /** Holds back the result of a store's call. The call itself is not delayed, so calls take effect in their order. */
-  hold<T>(name: Lane, result: T | Promise<T>): T | Promise<T> {
-    if (!(result instanceof Promise)) return this.enter(name)?.then(() => result) ?? result
-    const lane = this.isServing ? 'resumed' : this.#isArriving ? 'new' : name
-    return result.then(value => this.hold(lane, value))
+  hold<T>(name: Lane, result: T | Promise<T>, request: IncomingMessage | undefined = this.#arriving): T | Promise<T> {
+    if (!(result instanceof Promise)) return this.enter(name, request)?.then(() => result) ?? result
+    const lane = this.isServing || name === 'resumed' ? 'resumed' : this.#arriving ? 'new' : name
+    return result.then(value => this.hold(lane, value, request))
   }
 
   /** Has the next requests wait, if that is allowed. Call it when many are about to continue at once. */
@@ -137,6 +150,8 @@ export class RequestQueue {
   }
 
   #isTurnLong(nowMs: number): boolean {
+    // A process that only runs jobs is left alone.
+    if (nowMs - this.#requestAtMs > ENGAGED.forMs) return false
     if (this.#turn !== undefined) return nowMs - this.#turn.beganMs >= ENGAGED.turnMs
     const work = this.#unmeasured
     const idleMs = this.#deps.clock.idleMs()

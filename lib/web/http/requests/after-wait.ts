@@ -4,14 +4,17 @@ import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { runWhenFresh } from '../../../replication/repair/fresh-waits.js'
 import type { HttpSessions } from './http-sessions.js'
 
+// Taken at load, because the fake timers of an application's tests would keep a waiting request from continuing.
+const { nextTick } = process
+
 /** Calls `run` after a promise that never rejects, and outside of it: so an error in `run` is an uncaught exception. */
 export function callAfter<T>(promise: Promise<T>, run: (value: T) => void): void {
-  void promise.then(value => process.nextTick(run, value))
+  void promise.then(value => nextTick(run, value))
 }
 
 /** Calls `run` after the input of this turn of the event loop. A request that has just left the queue keeps its place instead. */
 export function callAfterInput(queue: RequestQueue | undefined, run: () => void): void {
-  if (queue?.isServing === true) process.nextTick(run)
+  if (queue?.isServing === true) nextTick(run)
   else nextTurn(run)
 }
 

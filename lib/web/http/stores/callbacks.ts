@@ -1,4 +1,5 @@
-import { callInTurn, queueOf } from '../../../base/load/member-load.js'
+import type { IncomingMessage } from 'node:http'
+import { queueOf } from '../../../base/load/member-load.js'
 import type { RequestQueue } from '../../../base/load/request-queue.js'
 import { callWhenFresh } from '../../../replication/repair/fresh-waits.js'
 import { traceLoad } from '../../../sessions/session/diagnostics.js'
@@ -62,13 +63,19 @@ export function getInTurn<T extends unknown[]>(
   queue: RequestQueue | undefined,
   callback: Callback<T> | undefined,
   get: (done: Callback<T> | undefined) => void,
+  request: IncomingMessage | undefined = queue?.arriving,
 ): void {
   if (callback === undefined || queue === undefined) return get(callback)
-  callInTurn(queue, 'session', () => {
+  callInTurn(queue.enter('session', request), () => {
     let hasReturned = false
-    get((...result) => callInTurn(hasReturned ? queue : undefined, 'resumed', () => callback(...result)))
+    get((...result) => callInTurn(hasReturned ? queue.enter('resumed', request) : undefined, () => callback(...result)))
     hasReturned = true
   })
+}
+
+function callInTurn(turn: Promise<void> | undefined, run: () => void): void {
+  if (turn === undefined) run()
+  else callAfter(turn, run)
 }
 
 function succeed<T>(callback: Callback<[T?]> | undefined, result: T): void {
@@ -85,7 +92,8 @@ export function settle(
 ): void {
   respond(stored, needed && { isWrite: true, ...needed }, callback && (error => callback(error)), () => {
     const receipt = work()
-    return receipt === undefined || isAtOnce(receipt) ? undefined : receipt
+    if (receipt === undefined || isAtOnce(receipt)) return undefined
+    return queueOfStore(stored)?.hold('resumed', receipt) ?? receipt
   })
 }
 

@@ -8,7 +8,7 @@ import { pick } from '../../../base/options.js'
 import { SendError } from '../../../channel/send-error.js'
 import { markEnd } from '../../../sessions/session/end-kind.js'
 import type { Session } from '../../../sessions/session/session.js'
-import { callAfterInput } from '../requests/after-wait.js'
+import { callAfter, callAfterInput } from '../requests/after-wait.js'
 import { nodeResponseOf } from '../requests/exchanges/node-hooks.js'
 import { urlOf } from '../requests/exchanges/node-request.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
@@ -104,10 +104,14 @@ export class TribelineStore extends Store {
   /** Loads the data of a session, if it exists. */
   override get(sid: string, callback?: Callback<[data?: SessionData | null]>): void {
     const queue = queueOfStore(this.#stored)
-    // MemoryStore also waits for the next turn. Handling requests together costs a tenth less CPU for each.
-    withCallback(callback, done =>
-      callAfterInput(queue, () => getInTurn(queue, done, loaded => this.#methods.get(sid, loaded))),
-    )
+    const request = queue?.arriving
+    withCallback(callback, done => {
+      const get = (): void => getInTurn(queue, done, loaded => this.#methods.get(sid, loaded), request)
+      const turn = queue?.enter('session')
+      if (turn !== undefined) callAfter(turn, get)
+      // MemoryStore also waits for the next turn. Handling requests together costs a tenth less CPU for each.
+      else callAfterInput(queue, get)
+    })
   }
 
   /** Writes the attributes that changed since the session was loaded. */

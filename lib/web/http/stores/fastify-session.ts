@@ -199,7 +199,7 @@ export class FastifySessionStore {
   get(sid: string, callback?: Callback<[data?: any]>): void {
     const queue = queueOfStore(this.#stored)
     // The library calls at the start of a request. The application's later calls stay synchronous.
-    const mayWait = queue !== undefined && (queue.isArriving || queue.isServing)
+    const mayWait = queue !== undefined && (queue.arriving !== undefined || queue.isServing)
     withCallback(callback, done => getInTurn(mayWait ? queue : undefined, done, loaded => this.#get(sid, loaded)))
   }
 

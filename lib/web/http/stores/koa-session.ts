@@ -73,10 +73,11 @@ export class KoaSessionStore {
     if (ctx !== undefined && visit.arrival === undefined)
       noteOwnEnds(this.#stored, visit, this.#stored.mayHavePrincipal(key) ? () => visit.views?.get(key) : undefined)
     const endTrace = traceLoad('store')
-    const queue = ctx && queueOfStore(this.#stored)
+    const { req } = (ctx ?? {}) as Partial<Context>
+    const queue = req && queueOfStore(this.#stored)
     let view: Session | undefined
     try {
-      const wait = this.#stored.start.now === undefined ? this.#stored.start.wait() : queue?.enter('session')
+      const wait = this.#stored.start.now === undefined ? this.#stored.start.wait() : queue?.enter('session', req)
       if (wait !== undefined) await wait
       if (!(await untilFresh(this.#stored.sessions))) throw pausedTooOften()
       await this.#stored.load(key)
@@ -88,7 +89,7 @@ export class KoaSessionStore {
     }
     endTrace?.()
     this.#stored.guards.arrive(visit, key, view)
-    const turn = queue?.enter('resumed')
+    const turn = queue?.enter('resumed', req)
     if (turn !== undefined) await turn
     if (view === undefined) return undefined
     remember(visit, key, view)

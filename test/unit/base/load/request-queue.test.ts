@@ -45,7 +45,7 @@ class Loop {
       const beganMs = this.nowMs
       this.nowMs += otherMs
       for (const request of this.input.splice(0)) {
-        if (announces) this.queue.arrive()
+        if (announces) this.queue.arrive({ headers: {} } as never)
         await settled(void request())
       }
       for (const run of this.callbacks.splice(0)) await settled(run())
@@ -99,6 +99,12 @@ test('the turns stay long while the application sheds new requests', async t => 
   t.deepEqual([await loop.run(1_000), loop.overloads], [350, 0])
 })
 
+test('jobs do not engage the queue of a process without requests', async t => {
+  const loop = new Loop()
+  loop.crowd(130, undefined, 'cache')
+  t.deepEqual([await loop.run(6_000, { announces: false }), loop.overloads], [1_300, 0])
+})
+
 test('a queue that may not engage changes nothing', async t => {
   const loop = Object.assign(new Loop(), { mayEngage: false })
   loop.crowd(130)
@@ -126,6 +132,7 @@ for (const [lane, announces] of [
 ] as const) {
   test(`a page with 100 calls waits once behind a backlog at the ${lane}, ${announces ? 'with' : 'without'} node:http`, async t => {
     const loop = new Loop()
+    loop.queue.engage()
     loop.crowd(400, undefined, lane)
     await loop.run(6_000, { announces })
     const timesMs: number[] = []

@@ -1,3 +1,4 @@
+import type { IncomingMessage } from 'node:http'
 import { SessionUnavailableError } from '../../../../base/errors.js'
 import { queueOf } from '../../../../base/load/member-load.js'
 import type { RequestQueue } from '../../../../base/load/request-queue.js'
@@ -19,6 +20,8 @@ import { ALL_SEEN, type ReadYourWrites, type Unseen } from './read-your-writes.j
 
 /** How often a request loads its session, if other loads evict it from the cache in the same turn. */
 const LOADS_MAX = 3
+/** After this time in the request queue, every `GET` is dropped if its client has hung up. */
+const ABANDONED_MS = 5_000
 
 type Client = GateRequest<unknown>
 
@@ -51,30 +54,30 @@ export class RequestWaits {
   /** Returns no promise if there is nothing to wait for. Never rejects. */
   admit(client: Client): Admission | Promise<Admission> {
     const endTrace = traceLoad(this.#deps.loader === 'gate' ? 'middleware' : 'routeCookie')
-    // Libraries for WebSockets lose early messages and errors while a middleware waits.
-    const queue = client.header('upgrade')?.toLowerCase() === 'websocket' ? undefined : this.#queue
-    const turn = queue?.enter('session')
-    const admission = turn === undefined ? this.#admitInTurn(client, queue) : this.#admitAfter(turn, client)
+    const turn = this.#queue?.enter('session', nodeRequestOf(client))
+    const admission = turn === undefined ? this.#admitInTurn(client) : this.#admitAfter(turn, client)
     if (endTrace !== undefined) endWith(admission, endTrace)
     return admission
   }
 
   async #admitAfter(turn: Promise<void>, client: Client): Promise<Admission> {
+    const beganMs = steadyMs()
     await turn
-    const admission = await this.#admitInTurn(client, this.#queue)
-    const mayChange = client.method !== 'GET' && client.method !== 'HEAD'
-    return admission.kind === 'proceed' && mayChange ? { outlivesClient: true, ...admission } : admission
+    const admission = await this.#admitInTurn(client)
+    const mayBeLogout = client.header('cookie') !== undefined && steadyMs() - beganMs < ABANDONED_MS
+    const matters = mayBeLogout || (client.method !== 'GET' && client.method !== 'HEAD')
+    return admission.kind === 'proceed' && matters ? { outlivesClient: true, ...admission } : admission
   }
 
-  #admitInTurn(client: Client, queue: RequestQueue | undefined): Admission | Promise<Admission> {
+  #admitInTurn(client: Client): Admission | Promise<Admission> {
     const admission = this.#admit(client)
-    return queue !== undefined && admission instanceof Promise ? this.#resume(admission, queue) : admission
+    return this.#queue !== undefined && admission instanceof Promise ? this.#resume(admission, client) : admission
   }
 
   /** The waits of many requests end together, and their handlers must not all run in that turn of the event loop. */
-  async #resume(decided: Promise<Admission>, queue: RequestQueue): Promise<Admission> {
+  async #resume(decided: Promise<Admission>, client: Client): Promise<Admission> {
     const admission = await decided
-    const turn = admission.kind === 'proceed' ? queue.enter('resumed') : undefined
+    const turn = admission.kind === 'proceed' ? this.#queue?.enter('resumed', nodeRequestOf(client)) : undefined
     if (turn === undefined) return admission
     await turn
     const { sessions } = this.#deps
@@ -178,6 +181,13 @@ export class RequestWaits {
     this.#deps.stats.unavailable = (this.#deps.stats.unavailable ?? 0) + 1
     return { kind: 'unavailable', ...UNAVAILABLE }
   }
+}
+
+/** Undefined for the Fetch API. */
+function nodeRequestOf({ request }: Client): IncomingMessage | undefined {
+  return (request as Partial<IncomingMessage> | undefined)?.httpVersion === undefined
+    ? undefined
+    : (request as IncomingMessage)
 }
 
 function endWith(admission: Admission | Promise<Admission>, endTrace: EndTrace): void {

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { hasUnreadBody } from '../../../../base/load/waiting-request.js'
 import type { Admission, Admitted, GateRequest } from '../admit/admission.js'
 import { callAfter } from '../after-wait.js'
 import { isResponseOver, setHead } from '../respond/held-response.js'
@@ -55,7 +56,8 @@ export function carryOut(
 
 /** Whether a request that has waited is dropped, because its client has hung up or already has a response. */
 export function isAbandoned(admission: Admission, res: ServerResponse): boolean {
-  return admission.kind === 'proceed' && admission.outlivesClient ? res.writableEnded : isResponseOver(res)
+  if (!isResponseOver(res)) return false
+  return admission.kind !== 'proceed' || !admission.outlivesClient || res.writableEnded || hasUnreadBody(res.req)
 }
 
 /** The request's URL as the client sent it. Express and Connect shorten `url` for middleware that is mounted on a path. */

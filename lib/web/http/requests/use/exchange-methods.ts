@@ -1,4 +1,5 @@
 import { InvalidStateError, SessionInvalidError } from '../../../../base/errors.js'
+import { queueOf } from '../../../../base/load/member-load.js'
 import { warn } from '../../../../base/warnings.js'
 import { NOTHING_WANTED } from '../../../../channel/receipt-rules.js'
 import { SendError } from '../../../../channel/send-error.js'
@@ -139,6 +140,11 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const { facade } = this
     this.facadeReplaced(facade)
     return facade
+  }
+
+  inTurn<T>(result: T): T {
+    const queue = queueOf(this.gate.sessions.manager)
+    return queue !== undefined && result instanceof Promise ? (ignorable(queue.hold('resumed', result)) as T) : result
   }
 
   /** See {@link RequestSession.save}. Writes at once, unless the member is still catching up after a pause of the process. */

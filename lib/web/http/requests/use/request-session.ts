@@ -140,6 +140,8 @@ export interface FacadeOwner {
   /** As {@link Session.invalidate}. If the session belongs to a principal, it is a logout. */
   endSession(session: Session): Promise<SendReceipt> | undefined
   changeId(session: Session): Promise<SendReceipt> | undefined
+  /** Passes a promise through the request queue, because the acknowledgements of many requests arrive together. */
+  inTurn<T>(result: T): T
 }
 
 /** Sessions that can still be read after their end, because express-session allows that after the same call. */
@@ -162,11 +164,13 @@ const METHODS: Readonly<Record<string, Method>> = Object.assign(Object.create(nu
     readable.add(session)
     return calledBack(facade, callback, () => owner.regenerate(session, options))
   },
-  save: (owner, session, facade) => (callback?: unknown) =>
-    isCallback(callback) ? calledBack(facade, callback, () => owner.save(session)) : owner.save(session),
+  save: (owner, session, facade) => (callback?: unknown) => {
+    const save = (): unknown => owner.inTurn(owner.save(session))
+    return isCallback(callback) ? calledBack(facade, callback, save) : save()
+  },
   destroy: (owner, session, facade) => (callback?: unknown) => {
     readable.add(session)
-    const destroy = async (): Promise<void> => void (await owner.destroy(session))
+    const destroy = async (): Promise<void> => void (await owner.inTurn(owner.destroy(session)))
     return isCallback(callback) ? calledBack(facade, callback, destroy) : ignorable(destroy())
   },
   reload: (owner, session, facade) => (callback?: unknown) => {
@@ -190,10 +194,10 @@ const METHODS: Readonly<Record<string, Method>> = Object.assign(Object.create(nu
   login:
     (owner, session) =>
     (principal: string, options: RequestLoginOptions = {}) =>
-      owner.login(session, principal, options),
-  logout: (owner, session) => () => owner.logout(session),
-  invalidate: (owner, session) => () => owner.endSession(session),
-  changeId: (owner, session) => () => owner.changeId(session),
+      owner.inTurn(owner.login(session, principal, options)),
+  logout: (owner, session) => () => owner.inTurn(owner.logout(session)),
+  invalidate: (owner, session) => () => owner.inTurn(owner.endSession(session)),
+  changeId: (owner, session) => () => owner.inTurn(owner.changeId(session)),
 } satisfies Record<string, Method>)
 
 function isCallback(value: unknown): value is SessionCallback {
