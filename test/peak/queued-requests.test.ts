@@ -3,7 +3,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { createServer, IncomingMessage, type RequestListener, request, ServerResponse } from 'node:http'
-import { Socket } from 'node:net'
+import { connect, createServer as createHttp2Server } from 'node:http2'
+import { type AddressInfo, Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
@@ -163,6 +164,23 @@ for (const [title, options, body, runs] of [
     t.deepEqual(bodies, runs ? [body] : [])
   })
 }
+
+test.serial('over HTTP/2, a request waits only if it has no unread body', async t => {
+  const cluster = await start(t)
+  const sessions = session({ cluster, secret })
+  const server = createHttp2Server(async (req, res) => {
+    if (req.url === '/parsed') await text(req)
+    let hasWaited = false
+    void backlog(cluster, 1)
+    sessions(req as never, res as never, () => res.end(String(hasWaited)))
+    hasWaited = true
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const client = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  t.teardown(() => client.close(() => server.close()))
+  const post = (path: string): Promise<string> => text(client.request({ ':method': 'POST', ':path': path }).end('body'))
+  t.deepEqual([await text(client.request()), await post('/'), await post('/parsed')], ['true', 'false', 'true'])
+})
 
 test.serial('a queued request continues while process.nextTick is faked', async t => {
   const cluster = await start(t)
