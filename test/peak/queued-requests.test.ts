@@ -126,20 +126,18 @@ for (const [title, headers] of [
   test.serial(`${title} waits neither at the middleware nor at a store behind it`, async t => {
     const cluster = await start(t)
     const [route, store] = [routeCookie({ cluster, secret }), new TribelineStore({ cluster })]
-    let hasWaited = false
+    const enter = sinon.spy(queueOf(cluster)!, 'enter')
+    t.teardown(() => enter.restore())
     const handle = (req: IncomingMessage): void => {
-      void backlog(cluster, 8).then(() => (hasWaited = true))
-      route(req.resume(), new ServerResponse(req), () => store.get('unknown', () => req.socket.end()))
+      queueOf(cluster)!.engage()
+      route(req.resume(), new ServerResponse(req), () => store.get('unknown', () => req.socket.destroy()))
     }
     const port = await listen(t, handle)
     serverAt(port).on('upgrade', handle)
-    const get = sinon.spy(cluster.sessions, 'find')
-    request({ host: '127.0.0.1', port, headers })
-      .on('error', () => {})
-      .flushHeaders()
-    await until(() => get.called)
-    t.true(queueOf(cluster)!.waitMs > 0)
-    await until(() => hasWaited)
+    const sent = request({ host: '127.0.0.1', port, headers })
+    sent.flushHeaders()
+    await once(sent, 'error')
+    t.deepEqual([...new Set(enter.returnValues)], [undefined])
   })
 }
 
