@@ -58,7 +58,9 @@ export class Scheduler {
   #awakeUntilMs = -Infinity
   #phaseMs = 0
   #lastLateMs = 0
+  /** The time that is left for {@link mayExtend}, and what it has granted since the last tick. */
   #extraMs = 0
+  #grantedMs = 0
 
   private constructor(clock: Clock) {
     this.#clock = clock
@@ -91,11 +93,12 @@ export class Scheduler {
 
   /**
    * Whether work that gets one slice in each turn of the event loop may run for `ms` longer. With fixed slices it would fall behind
-   * when the turns are long. All such work shares half of the time by which the timer is late, so it cannot keep the turns long itself.
+   * when the turns are long. All such work shares the time by which other work delays the timer, so it cannot keep the turns long itself.
    */
   mayExtend(ms: number): boolean {
     if (ms > this.#extraMs) return false
     this.#extraMs -= ms
+    this.#grantedMs += ms
     return true
   }
 
@@ -137,10 +140,11 @@ export class Scheduler {
   readonly #run = (): void => {
     const nowMs = this.#clock.monotonic()
     const untilMs = Math.max(nowMs, this.#dueMs) + TOGETHER_MS
-    const lateMs = nowMs - this.#dueMs - TOGETHER_MS
+    const lateMs = nowMs - this.#dueMs - TOGETHER_MS - this.#grantedMs
+    this.#grantedMs = 0
     this.#extraMs *= EXTRA.decay
     // One late timer shows a pause, and two in a row show load.
-    this.allowExtra(Math.min(lateMs, this.#lastLateMs) / 2)
+    this.allowExtra(Math.min(lateMs, this.#lastLateMs))
     this.#lastLateMs = lateMs
     this.#dueMs = -Infinity
     try {

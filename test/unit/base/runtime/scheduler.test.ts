@@ -87,7 +87,7 @@ test('a job that another one cancels does not run, although both are due togethe
   t.deepEqual(second.ticks, [])
 })
 
-test('slices share half of the time by which the timer keeps being late, but get nothing after one pause', t => {
+test('slices share the time by which the timer keeps being late, but get nothing after one pause', t => {
   const extraAfter = (...turnsMs: number[]): number => {
     const { clock, scheduler, add } = bench()
     add({ isBusy: () => true })
@@ -100,8 +100,19 @@ test('slices share half of the time by which the timer keeps being late, but get
     return extraMs
   }
   t.deepEqual(
-    [extraAfter(100, 100), extraAfter(100, 5_000), extraAfter(400, 400), extraAfter(900, 900)],
-    [0, 0, 149, 250],
+    [extraAfter(100, 100), extraAfter(100, 5_000), extraAfter(300, 300), extraAfter(900, 900)],
+    [0, 0, 198, 250],
   )
   t.is(extraAfter(900, 900, ...Array<number>(30).fill(100)), 0)
+})
+
+test('slices that always want more time become short again when the other work has ended', t => {
+  const { clock, scheduler, add } = bench()
+  add({ tickMs: 10, isBusy: () => true })
+  for (const otherMs of [900, 900, 900, 10, 10, 10]) {
+    clock.nowMs += otherMs
+    while (scheduler.mayExtend(1)) clock.nowMs++
+    clock.advance(0)
+  }
+  t.false(scheduler.mayExtend(10))
 })
