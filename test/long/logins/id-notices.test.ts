@@ -37,7 +37,7 @@ async function browse(t: ExecutionContext, setUp: EmbeddedSetUp, mount: Mount) {
   return { group, visit }
 }
 
-const VISITS: Record<Mount, readonly Action[]> = {
+const VISITS: Record<Exclude<Mount, 'drop-in'>, readonly Action[]> = {
   middleware: ['passport', 'changeId', 'keep', 'logout', 'write', 'login', 'login', 'message'],
   store: ['passport', 'keep', 'logout', 'write', 'passport', 'message'],
 }

@@ -3,25 +3,48 @@ import sinon from 'sinon'
 import { IdChanges } from '../../../lib/sessions/session/ids/id-changes.js'
 import { IdHistory } from '../../../lib/sessions/session/ids/id-history.js'
 import { HttpSessions } from '../../../lib/web/http/requests/http-sessions.js'
-import { EMBEDDED, EXTERNAL } from '../../conformance/set-ups.js'
-import { sampleOf, seeds } from '../../helpers/seed.js'
+import { EMBEDDED, EXTERNAL, type SimulatedGroup } from '../../conformance/set-ups.js'
+import { IS_SHORT, sampleOf, seeds } from '../../helpers/seed.js'
 import { get, type HttpResponse, type Jar } from '../../simulation/http/memory-http.js'
 import { checkRule } from '../../simulation/ids/id-checker.js'
 import { loginSite, type Order } from '../../simulation/ids/login-site.js'
 
 const SEEDS = seeds(Number(process.env.ID_SEEDS ?? 40))
-/** A quarter of the episodes, and four standard deviations of such a share, because any seeds must do. */
-const EXCUSED_MAX = SEEDS.length / 4 + Math.sqrt(3 * SEEDS.length)
 const SET_UPS = [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTERNAL]
+/** How often a race occurs varies much with the seeds, so its bound needs fixed ones. The rules must hold on both kinds. */
+const COUNTED_SEEDS = Array.from({ length: 40 }, (_, at) => 1_001 + at)
+/** The accepted races of each rule, and in how many of the counted episodes each may occur. No other one may occur with any seed. */
+const OWN_RACES = {
+  '3: the login has failed, because its session had ended': 2,
+  '3: the session was ended or replaced before the login has responded': 4,
+  '3: a slow regenerate that keeps attributes replaces the cookie': 2,
+  '5: two requests have changed one id': 4,
+}
+const STORE_RACES = {
+  "2: a store's regenerate with a replaced cookie is no logout": 6,
+  '3: a slow response that has a user keeps its cookie': 1,
+  '3: a slow regenerate that keeps attributes replaces the cookie': 1,
+  '3: the login has carried no cookie': 1,
+  '3: the session was ended or replaced before the login has responded': 1,
+  '3: koa-session renews the old cookie from a cached copy': 1,
+  '5: koa-session renews the old cookie from a cached copy': 4,
+  '5: two requests have changed one id': 6,
+}
 
 for (const setUp of SET_UPS) {
-  for (const mount of ['middleware', 'store'] as const) {
+  for (const mount of ['middleware', 'drop-in', 'store'] as const) {
     test(`session ids: ${setUp.name}, ${mount}: the five rules hold for interleaved browsers`, async t => {
       const group = await setUp.start(t)
-      for (const rule of [1, 2, 3, 4, 5]) {
-        const { violations, excused } = await checkRule(group, mount, rule, SEEDS)
-        t.deepEqual(violations, [])
-        t.true(excused <= EXCUSED_MAX, `rule ${rule} has ${excused} exceptions`)
+      const bounds: Record<string, number> = mount === 'store' ? STORE_RACES : OWN_RACES
+      for (const seeds of IS_SHORT && setUp !== SET_UPS[0] ? [SEEDS] : [COUNTED_SEEDS, SEEDS]) {
+        for (const rule of [1, 2, 3, 4, 5]) {
+          const { violations, excused } = await checkRule(group, mount, rule, seeds)
+          t.deepEqual(violations, [])
+          for (const [reason, logs] of Object.entries(excused)) {
+            const bound = bounds[`${rule}: ${reason}`]
+            t.true(bound !== undefined && (seeds === SEEDS || logs.length <= bound), [reason, ...logs].join('\n'))
+          }
+        }
       }
     })
   }
@@ -55,6 +78,16 @@ for (const [rule, guard, remove] of sampleOf(WITHOUT, 4)) {
   })
 }
 
+test.serial(
+  'session ids: the checker finds that rule 5 breaks in a store with a cache, without the history of ids',
+  async t => {
+    const stubs = [WITHOUT[2]![2](), WITHOUT[4]![2]()]
+    for (const stub of stubs) t.teardown(() => stub.restore())
+    const { violations } = await checkRule(await EXTERNAL[0]!.start(t), 'store', 5, COUNTED_SEEDS)
+    t.not(violations.length, 0)
+  },
+)
+
 test('a logout through a store is final while another request that has regenerated the session still runs', async t => {
   const group = await SET_UPS[0]!.start(t)
   const site = loginSite(group.web[0], 'store', group.sleep)
@@ -75,13 +108,17 @@ test('a logout through a store is final while another request that has regenerat
   t.is((await send(jar, { action: 'read' })).body, '{}')
 })
 
+function senderIn(group: SimulatedGroup): (at: number, jar: Jar, order: Order) => Promise<HttpResponse> {
+  const sites = group.web.map(cluster => loginSite(cluster, 'middleware', group.sleep))
+  return (at, jar, order) =>
+    new Promise(resolve => get(sites[at]!, `/?order=${encodeURIComponent(JSON.stringify(order))}`, jar, resolve))
+}
+
 for (const setUp of EXTERNAL) {
   for (const action of ['endAll', 'logout'] as const) {
     test(`${setUp.name}: after two new ids and ${action}, a slow request with the first id cannot copy the session`, async t => {
       const group = await setUp.start(t)
-      const sites = group.web.map(cluster => loginSite(cluster, 'middleware', group.sleep))
-      const send = (at: number, jar: Jar, order: Order): Promise<HttpResponse> =>
-        new Promise(resolve => get(sites[at]!, `/?order=${encodeURIComponent(JSON.stringify(order))}`, jar, resolve))
+      const send = senderIn(group)
       const first = await group.settled(send(0, new Map(), { action: 'login', user: 'ann', login: 'ann' }))
       const slow = send(0, first.jar, { action: 'keep', waitsMs: [600, 0] })
       const second = await group.settled(send(1, first.jar, { action: 'changeId', waitsMs: [50, 0] }))
@@ -95,7 +132,19 @@ for (const setUp of EXTERNAL) {
 
 for (const setUp of EXTERNAL) {
   test(`${setUp.name}: a slow logout with the first id ends a copy that was made after a change of the id`, async t => {
-    const { violations } = await checkRule(await setUp.start(t), 'middleware', 2, [20270135])
-    t.deepEqual(violations, [])
+    const group = await setUp.start(t)
+    const send = senderIn(group)
+    for (const [action, at] of (['logout', 'message'] as const).flatMap(one =>
+      [0, 1, 2].map(at => [one, at] as const),
+    )) {
+      const first = await group.settled(send(0, new Map(), { action: 'login', user: 'ann', login: 'ann' }))
+      const slow = send(at, first.jar, { action, waitsMs: [300, 0] })
+      await group.elapse(10)
+      const second = send(1, first.jar, { action: 'changeId' })
+      const third = second.then(({ jar }) => send(2, jar, { action: 'keep' }))
+      const [{ jar }] = await group.settled(Promise.all([third, slow]))
+      await group.elapse(300)
+      t.is((await group.settled(send(1, jar, { action: 'read' }))).body, '{}')
+    }
   })
 }

@@ -13,11 +13,18 @@ const HARMLESS: readonly Action[] = ['read', 'write', ...NEW_IDS]
 const LOGOUTS: readonly Action[] = ['logout', 'message']
 const LOGINS: readonly Action[] = ['passport', 'login', 'loginAnew']
 
+const FROM_CACHE = 'koa-session renews the old cookie from a cached copy'
+
+const cookieOf = (jar: Jar): string | undefined => jar.get('tribeline.sid') ?? jar.get('koa.sess')
+
 /** A request and its response. Without `page`, it has failed. */
 interface Visit extends Order {
   readonly browser: Map<string, string>
   readonly sent: Jar
   readonly got: Jar
+  readonly server: Server
+  /** Whether the response has set the session cookie to the value that the request had. */
+  readonly hasRenewed: boolean
   readonly page: Page | undefined
   /** When it has arrived, acted and responded. */
   readonly timesMs: readonly [number, number, number]
@@ -45,13 +52,19 @@ class Episode {
     this.#startMs = group.nowMs()
   }
 
-  get hasCaches(): boolean {
-    return this.#group.web[0].sessions.load !== undefined
+  /** Whether the browser has an old cookie from a member that had cached the session before another one regenerated it. */
+  get isRenewedFromCache(): boolean {
+    const late = this.visits.findLast(({ browser, hasRenewed }) => browser === this.owner && hasRenewed)
+    if (this.mount !== 'store' || this.#group.web[0].sessions.load === undefined || late === undefined) return false
+    const first = this.visits.filter(({ action }) => action === 'keep').sort((a, b) => a.timesMs[1] - b.timesMs[1])[0]
+    if (first === undefined || first.server === late.server || cookieOf(this.owner) !== cookieOf(late.sent))
+      return false
+    return late.timesMs[0] < first.timesMs[1] && late.timesMs[2] > first.timesMs[1]
   }
 
   pick<T>(items: readonly T[]): T {
     const usable = items.filter(
-      item => this.mount === 'middleware' || !['login', 'loginAnew', 'changeId'].includes(item as Action),
+      item => this.mount !== 'store' || !['login', 'loginAnew', 'changeId'].includes(item as Action),
     )
     return usable[this.#random.uint32() % usable.length] as T
   }
@@ -74,11 +87,22 @@ class Episode {
     const { status, body, jar, set = [] } = await new Promise<HttpResponse>(resolve => get(server, path, sent, resolve))
     for (const [name, value] of set) value === '' ? browser.delete(name) : browser.set(name, value)
     const timesMs = [sentMs, sentMs + waitsMs[0], this.#group.nowMs() - this.#startMs] as const
-    const visit = { ...order, timesMs, browser, sent, got: jar, page: status === 200 ? JSON.parse(body) : undefined }
+    const hasRenewed = cookieOf(new Map(set)) === (cookieOf(sent) ?? 'none')
+    const visit = {
+      ...order,
+      server,
+      hasRenewed,
+      timesMs,
+      browser,
+      sent,
+      got: jar,
+      page: status === 200 ? JSON.parse(body) : undefined,
+    }
     this.visits.push(visit)
     const who = browser === this.owner ? 'owner' : 'other'
+    const cookies = [sent, new Map(set)].map(one => cookieOf(one)?.slice(4, 8) ?? '-').join(' > ')
     this.log.push(
-      `${Math.round(sentMs)}+${waitsMs} ms, ${who} at ${this.#servers.indexOf(server)}: ${action} ${login} ${status} ${body}`,
+      `${Math.round(sentMs)}+${waitsMs} ms, ${who} at ${this.#servers.indexOf(server)}: ${action} ${login} ${status} ${body} ${cookies}`,
     )
     return visit
   }
@@ -109,7 +133,7 @@ class Episode {
   /** The logins that these cookies lead to on any server, when all is calm. */
   async loginsOf(...jars: readonly Jar[]): Promise<(string | undefined)[]> {
     await this.#group.sleep(SLOT_MS)
-    const distinct = new Map(jars.map(jar => [jar.get('tribeline.sid') ?? jar.get('koa.sess'), jar]))
+    const distinct = new Map(jars.map(jar => [cookieOf(jar), jar]))
     const { length } = this.log
     const reads = [...distinct.values()].flatMap(jar =>
       this.#servers.map(server => this.send(new Map(jar), 'read', '', [0, 0], server)),
@@ -131,7 +155,7 @@ const RULES: Readonly<Record<number, (run: Episode) => Promise<boolean | string>
     const planted = new Map(stranger)
     await Promise.all([
       run.race(run.owner, [run.pick(LOGINS)], 'bob'),
-      run.race(stranger, run.some([...HARMLESS, ...NEW_IDS, 'login']), 'eve'),
+      run.race(stranger, run.some([...HARMLESS, ...NEW_IDS, 'login', 'loginAnew']), 'eve'),
     ])
     const visits = run.visits.filter(({ browser }) => browser === stranger)
     return ![
@@ -173,9 +197,10 @@ const RULES: Readonly<Record<number, (run: Episode) => Promise<boolean | string>
     if (
       run.mount === 'store' &&
       !login.sent.has('koa.sess') &&
-      others.some(({ action, timesMs }) => action === 'message' && timesMs[2] > respondedMs)
+      others.some(({ action, timesMs }) => LOGOUTS.includes(action) && timesMs[2] > respondedMs)
     )
       return 'the login has carried no cookie'
+    if (run.isRenewedFromCache) return FROM_CACHE
     const isBetween = ({ action, timesMs: [, ms] }: Visit): boolean =>
       !['read', 'write'].includes(action) && ms < respondedMs && (ms > actedMs || login.action === 'login')
     return others.some(isBetween) && 'the session was ended or replaced before the login has responded'
@@ -192,27 +217,28 @@ const RULES: Readonly<Record<number, (run: Episode) => Promise<boolean | string>
     const visits = await Promise.all([run.pick(NEW_IDS), ...run.some(HARMLESS)].map(action => run.overlap(action)))
     if (await run.isLoggedInAs('ann')) return true
     if (visits.filter(({ action }) => NEW_IDS.includes(action)).length > 1) return 'two requests have changed one id'
-    return run.mount === 'store' && run.hasCaches && 'koa-session renews the old cookie from a cached copy'
+    return run.isRenewedFromCache && FROM_CACHE
   },
 }
 
-/** Runs an episode with each seed for one of the five rules. Returns the log of each violation, and the number of exceptions. */
+/** Runs an episode with each seed for one of the five rules. Returns the logs of the violations, and of the exceptions by reason. */
 export async function checkRule(
   group: Group,
   mount: Mount,
   rule: number,
   seeds: readonly number[],
-): Promise<{ violations: string[]; excused: number }> {
+): Promise<{ violations: string[]; excused: Record<string, string[]> }> {
   const servers = group.web.map(cluster => loginSite(cluster, mount, group.sleep))
-  const result = { violations: [] as string[], excused: 0 }
+  const result = { violations: [] as string[], excused: {} as Record<string, string[]> }
   let running = seeds.length
   const episodes = seeds.map(async (seed, at) => {
     // Episodes overlap, because an idle group costs more than their requests.
     await group.sleep(at * 137)
     const run = new Episode(group, servers, mount, rule, seed)
     const verdict = await RULES[rule]!(run).finally(() => running--)
-    if (verdict === false) result.violations.push([`rule ${rule}, seed ${seed}`, ...run.log].join('\n'))
-    if (typeof verdict === 'string') result.excused++
+    const log = [`rule ${rule}, seed ${seed}`, ...run.log].join('\n')
+    if (verdict === false) result.violations.push(log)
+    if (typeof verdict === 'string') (result.excused[verdict] ??= []).push(log)
   })
   for (const untilMs = group.nowMs() + seeds.length * 137 + 60_000; running > 0; await group.elapse(100))
     if (group.nowMs() > untilMs) throw new Error(`${running} episodes hang`)

@@ -1,12 +1,15 @@
+import assert from 'node:assert/strict'
 import { createServer, type Server } from 'node:http'
+import express from 'express'
 import Koa from 'koa'
 import type { Cluster } from '../../../lib/index.js'
+import dropIn, { sessionOf } from '../../../lib/web/http/express-session.js'
 import type { RequestSession } from '../../../lib/web/http/index.js'
 import { KoaSessionStore, koaSession, routeCookie } from '../../../lib/web/http/koa.js'
 import { koaSession as theirSession } from '../../conformance/session-libraries.js'
 
-/** Our middleware, or koa-session with our store. */
-export type Mount = 'middleware' | 'store'
+/** Our middleware for Koa, `tribeline/express-session`, or koa-session with our store. */
+export type Mount = 'middleware' | 'drop-in' | 'store'
 
 /** What a request does. `login` names one login of `user`, and stands for its privileges. */
 export interface Order {
@@ -40,21 +43,11 @@ const principalOf = (session: { readonly user?: string }): string | undefined =>
 
 /** A server that carries out the {@link Order} in its query. */
 export function loginSite(cluster: Cluster, mount: Mount, sleep: (ms: number) => Promise<void>): Server {
-  const app = Object.assign(new Koa({ keys: [secret] }), { silent: true })
-  const isOwn = mount === 'middleware'
-  if (isOwn) app.use(koaSession({ cluster, secret, principalOf, rolling: true, onError() {} }))
-  else
-    app
-      .use(routeCookie({ cluster, secret }))
-      .use(theirSession({ store: new KoaSessionStore({ cluster, principalOf }), rolling: true }, app))
-  app.use(async context => {
-    const {
-      action,
-      user = '',
-      login,
-      waitsMs: [before, after] = [0, 0],
-    } = JSON.parse(String(context.query.order)) as Order
-    const request = context as unknown as { session: RequestSession }
+  const isOwn = mount !== 'store'
+  const options = { cluster, secret, principalOf, rolling: true, onError() {} }
+
+  async function carryOut(order: unknown, request: { readonly session: RequestSession }): Promise<Page> {
+    const { action, user = '', login, waitsMs: [before, after] = [0, 0] } = JSON.parse(String(order)) as Order
     const found = request.session.privileges
     const beginWith = async (attributes: object): Promise<void> => {
       // koa-session would copy them.
@@ -71,17 +64,40 @@ export function loginSite(cluster: Cluster, mount: Mount, sleep: (ms: number) =>
       message: () => beginWith({ cart: 'logged out' }),
       passport: () => beginWith({ user, privileges: login }),
       login: () => Object.assign(request.session, { user, privileges: login }).login(user),
-      loginAnew: () =>
-        request.session
-          .login(user, { keep: ['cart'] })
-          .then(() => Object.assign(request.session, { user, privileges: login })),
-      endAll: async () => context.assert((await cluster.users.endAll(user)).outcome === 'met', 503),
+      async loginAnew() {
+        const { session } = request
+        await session.login(user, { keep: ['cart'] })
+        Object.assign(session, { user, privileges: login })
+      },
+      endAll: async () => assert.equal((await cluster.users.endAll(user)).outcome, 'met'),
     }
     if (before > 0) await sleep(before)
     await actions[action]()
     const left = request.session?.privileges
     if (after > 0) await sleep(after)
-    context.body = { found, left } satisfies Page
-  })
+    return { found, left }
+  }
+
+  if (mount === 'drop-in') {
+    const app = express().use(dropIn({ ...options, name: 'tribeline.sid', saveUninitialized: false }), (req, res) => {
+      const request = {
+        get session() {
+          return sessionOf(req) as RequestSession
+        },
+      }
+      carryOut(req.query.order, request).then(
+        page => res.json(page),
+        () => res.sendStatus(500),
+      )
+    })
+    return createServer(app)
+  }
+  const app = Object.assign(new Koa({ keys: [secret] }), { silent: true })
+  if (isOwn) app.use(koaSession(options))
+  else
+    app
+      .use(routeCookie({ cluster, secret }))
+      .use(theirSession({ store: new KoaSessionStore({ cluster, principalOf }), rolling: true }, app))
+  app.use(async context => void (context.body = await carryOut(context.query.order, context as never)))
   return createServer(app.callback())
 }
