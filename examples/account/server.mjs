@@ -4,6 +4,7 @@ import express from 'express'
 import { Server } from 'socket.io'
 import { createCluster, readSecrets } from 'tribeline'
 import session, { sessionOf, upgradeSession } from 'tribeline/express-session'
+import { deviceName } from './device-name.mjs'
 import { accountPage, confirmPage, loginPage } from './pages.mjs'
 import { openPasswords } from './passwords.mjs'
 
@@ -40,7 +41,7 @@ const handleOf = id => hash('sha256', id)
 async function logIn(req, user, remembers) {
   // With a list, nothing of an earlier user of this browser stays.
   await sessionOf(req).login(user, { keep: [] })
-  req.session.device = req.get('user-agent')?.slice(0, 200)
+  req.session.device = deviceName(req.get('user-agent'))
   if (remembers) req.session.cookie.maxAge = REMEMBER_MS
 }
 
@@ -67,8 +68,10 @@ app.post('/logout', async (req, res) => {
 // All further routes need a user.
 app.use((req, res, next) => {
   req.user = sessionOf(req).principal
-  if (req.user === undefined) res.status(401).send(loginPage())
-  else next()
+  if (req.user !== undefined) return next()
+  // With a cookie, the two requests of a double click on the login get one session, and so are one device.
+  if (req.path === '/') req.session.isGuest = true
+  res.status(401).send(loginPage())
 })
 
 app.get('/', async (req, res) => {

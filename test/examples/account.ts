@@ -1,6 +1,6 @@
 /** Uses `examples/account` in a browser, on two members. An argument names a file for a screenshot. */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import type { Page } from 'playwright-core'
@@ -10,8 +10,11 @@ const PATIENCE_MS = 60_000
 const [FIRST, SECOND] = [randomUUID(), randomUUID()]
 const env = { ...process.env, CLUSTER_SECRET: randomUUID(), FIRST_PASSWORD: FIRST, PORT: '0' }
 
+const children: ChildProcess[] = []
+
 async function start(): Promise<string> {
   const child = spawn(process.execPath, ['examples/account/server.mjs'], { env, stdio: ['ignore', 'pipe', 'inherit'] })
+  children.push(child)
   process.on('exit', () => child.kill('SIGKILL'))
   const [line] = await once(child.stdout, 'data', { signal: AbortSignal.timeout(PATIENCE_MS) })
   return `http://127.0.0.1:${/localhost:(\d+)/.exec(line)?.[1]}`
@@ -50,8 +53,8 @@ async function steal(page: Page): Promise<() => Promise<number[]>> {
 
 const [a, b] = [await start(), await start()]
 const browser = await launchChromium()
-const laptop = await logIn(a, 'Laptop', 'ann', true)
-const tablet = await logIn(b, 'Tablet', 'ann')
+const laptop = await logIn(a, 'Mozilla/5.0 (Windows NT 10.0; rv:140.0) Gecko/20100101 Firefox/140.0', 'ann', true)
+const tablet = await logIn(b, 'Mozilla/5.0 (iPad; CPU OS 18_5 like Mac OS X) Version/18.5 Safari/604.1', 'ann')
 const phone = await logIn(b, '<b>Phone</b>', 'ann')
 const ofBob = await logIn(b, 'Desktop', 'bob')
 const isRemembered = async (page: Page) => (await cookieOf(page)).expires > Date.now() / 1_000 + 13 * 86_400
@@ -60,7 +63,7 @@ assert.deepEqual([await isRemembered(laptop), await isRemembered(phone)], [true,
 await laptop.reload()
 assert.match(
   (await laptop.locator('li').allTextContents()).join(),
-  /^<b>Phone<\/b>Last used \d min ago.*,Tablet.*,LaptopThis device$/,
+  /^Unknown browserLast used .*,Safari on iPad.*,Firefox on WindowsThis device$/,
 )
 for (const page of [laptop, tablet, phone]) {
   const id = /^s%3A([\w-]+)/.exec((await cookieOf(page)).value)![1]!
@@ -89,6 +92,18 @@ assert.equal((await ofBob.request.post(`${a}/logout`, { headers: { origin: 'http
 assert.equal(await ofBob.getByRole('status').textContent(), 'Online')
 await ofBob.request.post(`${a}/logout`, { headers: { origin: a } })
 await ofBob.getByText('Disconnected').waitFor()
+
+// The server waits for the second click, at which the browser cancels the first request.
+await ofBob.goto(a)
+let logins = 0
+ofBob.on('request', request => request.url().endsWith('/login') && ++logins === 2 && children[0]?.kill('SIGCONT'))
+await ofBob.getByLabel('Name').fill('bob')
+await ofBob.getByLabel('Password').fill(FIRST)
+children[0]?.kill('SIGSTOP')
+await ofBob.evaluate("for (const ms of [0, 200]) setTimeout(() => document.querySelector('button').click(), ms)")
+await ofBob.getByText('Online').waitFor()
+await ofBob.goto(b)
+assert.deepEqual([logins, await ofBob.locator('li').allTextContents()], [2, ['Unknown browserThis device']])
 await browser.close()
 console.log('The account page works')
 process.exit()
