@@ -73,6 +73,7 @@ export const WARNINGS = {
   TRIBELINE_POSTGRES: { subjects: 20 },
   TRIBELINE_NO_PRINCIPALS: { subjects: 1, isPerProcess: true },
   TRIBELINE_INHERITED_ATTRIBUTES: { subjects: 1, isPerProcess: true },
+  TRIBELINE_INVALID_KEEP: { subjects: 10, isPerProcess: true },
   TRIBELINE_PRINCIPAL_DROPPED: { subjects: 1, isPerProcess: true },
   TRIBELINE_QUORUM: { subjects: 1 },
   TRIBELINE_REBALANCE_STOPPED: {},

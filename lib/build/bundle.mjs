@@ -6,7 +6,7 @@ import { basename } from 'node:path'
 import { build, transform } from 'esbuild'
 import { withChunkNames } from './chunk-names.mjs'
 import { withoutClosureNames } from './closure-names.mjs'
-import { ignoreUnreachable } from './declarations.mjs'
+import { ignoreUnreachable, referToNodeTypes } from './declarations.mjs'
 
 const OUT = 'dist/cjs'
 const write = (name, ...lines) => writeFileSync(`${OUT}/${name}`, `${lines.join('\n')}\n`)
@@ -14,10 +14,9 @@ const entries = Object.values(JSON.parse(readFileSync('package.json', 'utf8')).e
   .filter(entry => entry.require !== undefined)
   .map(entry => ({ in: entry.types.replace(/d\.ts$/, 'js'), out: basename(entry.default, '.js') }))
 
-ignoreUnreachable(
-  'dist/lib',
-  entries.map(entry => entry.in.replace(/js$/, 'd.ts')),
-)
+const declarations = entries.map(entry => entry.in.replace(/js$/, 'd.ts'))
+ignoreUnreachable('dist/lib', declarations)
+referToNodeTypes(declarations)
 
 // Entry points share chunks, and load only the peers that they use.
 const CHUNKS = { bundle: true, splitting: true, format: 'esm', platform: 'node', packages: 'external', keepNames: true }

@@ -4,6 +4,16 @@ import { posix, sep } from 'node:path'
 /** A relative module in `from '…'`, `import '…'` or `import('…')`. */
 const IMPORT = /\b(?:from|import)\s*\(?['"](\.[^'"]+)\.js['"]/g
 
+const NODE_TYPES = '/// <reference types="node" />\n'
+
+/** Lets these declaration files load Node's types, because `tsc --init` writes `"types": []`. */
+export function referToNodeTypes(files) {
+  for (const file of files) {
+    const code = readFileSync(file, 'utf8')
+    if (!code.startsWith(NODE_TYPES)) writeFileSync(file, NODE_TYPES + code)
+  }
+}
+
 /**
  * Keeps the declaration files in `folder` out of the package, unless one of the `entries` leads to them. They are not deleted, because
  * an incremental build would not write them again when they are needed.

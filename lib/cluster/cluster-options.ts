@@ -96,9 +96,9 @@ export interface ClusterOptions extends SecurityOptions {
    * `web-{worker}`: PM2's number, or the lowest free one.
    * Default: `node-` and 8 random hex digits.
    */
-  readonly name?: string
+  readonly name?: string | undefined
   /** Name of the group to join. Members of different groups ignore each other. Default: `tribeline`. */
-  readonly group?: string
+  readonly group?: string | undefined
   /**
    * `member`: a server. `client`: a script or job, which joins but owns nothing and never counts as a copy, voter or leader.
    * `standalone`: a test or build, without discovery or a listening socket. The last two do not keep an idle process alive.

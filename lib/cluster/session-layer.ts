@@ -158,6 +158,7 @@ export class SessionLayer {
         ...environment,
         sessions: this.sessions,
         receipts: options.sessions,
+        needsQuorum: quorum !== undefined,
         foundNone: () => void unnamed.check(),
         latency,
         oldStores: new Migrations({

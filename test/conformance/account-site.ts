@@ -23,12 +23,12 @@ export class AccountSite {
     this.#servers = group.web.map(cluster => createServer(this.#appOf(cluster, mount, options)))
   }
 
-  /** Sends a request to the next server, and keeps its cookies. Resolves with the handler's result, or rejects with its error. */
-  async send<T>(jar: Map<string, string>, handler: Handler<T>): Promise<T> {
+  /** Sends a request to server `at` or the next one, and keeps its cookies. Settles as the handler does. */
+  async send<T>(jar: Map<string, string>, handler: Handler<T>, at?: number): Promise<T> {
     const path = `/${++this.#requests}`
     let result: Promise<T> | undefined
     this.#handlers.set(path, (...args) => (result = (async () => handler(...args))()))
-    const server = this.#servers[this.#requests % this.#servers.length]!
+    const server = this.#servers[at ?? this.#requests % this.#servers.length]!
     const { status, set = [] } = await new Promise<HttpResponse>(done => get(server, path, jar, done))
     for (const [name, value] of set) value === '' ? jar.delete(name) : jar.set(name, value)
     if (status !== 200 || result === undefined) throw new Error(`Status ${status}`)

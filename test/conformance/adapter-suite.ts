@@ -361,15 +361,15 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
   check('a login after the headers breaks the response, and the client keeps its session', async t => {
     const [cluster] = await place.members(t, 1)
     const errors: unknown[] = []
-    async function* pieces({ session }: Visit): AsyncIterable<string> {
+    async function* pieces({ url, session }: Visit): AsyncIterable<string> {
       yield 'one '
-      await session.login('ann').catch(() => {})
+      await session.login('ann', url === '/login' ? {} : { keep: [] }).catch(() => {})
       yield 'two'
     }
-    const handler: VisitHandler = visit => (visit.url === '/login' ? pieces(visit) : counting(visit))
+    const handler: VisitHandler = visit => (visit.url.startsWith('/login') ? pieces(visit) : counting(visit))
     const browser = new Browser(await serve(t, { cluster, secret, onError: error => errors.push(error) }, handler))
     await browser.get('/')
-    await t.throwsAsync(browser.get('/login'), { code: 'ECONNRESET' })
+    for (const path of ['/login', '/login-anew']) await t.throwsAsync(browser.get(path), { code: 'ECONNRESET' })
     t.regex(String(errors), /cannot get a new id after the headers were sent/)
     t.is((await browser.get('/')).text, '2')
   })

@@ -103,12 +103,16 @@ for (const prefix of ['', 'shop:']) {
       t.is(await textOf(browser.get('/')), '0')
     }
   })
+}
 
-  test(`sessionOf logs in, and the attributes login and principal are only data, with the prefix '${prefix}'`, async t => {
+for (const { prefix, form } of ['', 'shop:'].flatMap(prefix =>
+  [{}, { keep: ['principal'] }].map(form => ({ prefix, form })),
+)) {
+  test(`sessionOf logs in, and the attributes login and principal are only data, with ${JSON.stringify({ prefix, ...form })}`, async t => {
     const cluster = await loopbackGroup(t)('a')
     const port = await serveDropIn(t, { cluster, prefix }, async (req, bag) => {
       if (req.path === '/data') Object.assign(bag, { login: 1, principal: 'eve' })
-      if (req.path === '/login') await sessionOf(req)?.login('ann')
+      if (req.path === '/login') await sessionOf(req)?.login('ann', form)
       if (req.path === '/renew') await sessionOf(req)?.changeId()
       if (req.path === '/logout') await sessionOf(req)?.logout()
       return `${bag.principal} ${sessionOf(req)?.principal}`
@@ -125,9 +129,9 @@ for (const prefix of ['', 'shop:']) {
     t.is(cluster.sessions.size, 0)
   })
 
-  test(`a request that comes with the old id and changes it leaves the new cookie, with the prefix '${prefix}'`, async t => {
+  test(`a request that changes the old id leaves the new cookie, with ${JSON.stringify({ prefix, ...form })}`, async t => {
     const port = await serveDropIn(t, { cluster: await loopbackGroup(t)('a'), prefix }, async req => {
-      if (req.path === '/login') await sessionOf(req)?.login('ann')
+      if (req.path === '/login') await sessionOf(req)?.login('ann', form)
       else sessionOf(req)?.regenerate({ keep: true })
     })
     const browser = new Browser(port)
@@ -137,10 +141,10 @@ for (const prefix of ['', 'shop:']) {
     t.deepEqual((await late.get('/')).set, [])
   })
 
-  test(`a slow changeId does not undo endAll, with the prefix '${prefix}'`, async t => {
+  test(`a slow changeId does not undo endAll, with ${JSON.stringify({ prefix, ...form })}`, async t => {
     const cluster = await loopbackGroup(t)('a')
     const port = await serveDropIn(t, { cluster, prefix }, async req => {
-      if (req.path === '/login') return void (await sessionOf(req)?.login('ann'))
+      if (req.path === '/login') return void (await sessionOf(req)?.login('ann', form))
       await cluster.users.endAll('ann')
       await sessionOf(req)?.changeId()
     })

@@ -22,7 +22,7 @@ interface Session {
   regenerate(keep?: string[]): unknown
   destroy(): Promise<void>
   changeId(): unknown
-  login(principal: string): Promise<unknown>
+  login(principal: string, options?: object): Promise<unknown>
   logout(): Promise<unknown>
   save(): Promise<unknown>
 }
@@ -118,6 +118,8 @@ function deafTo(...kinds: string[]): ClusterOptions {
 const WITHOUT_NOTICES = deafTo('ended', 'gone')
 
 interface Shop {
+  /** The option of `login`. */
+  keep?: readonly string[]
   readonly group: Group
   readonly ports: readonly [number, number, number]
   /**
@@ -477,9 +479,15 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
     }
 
     if (isOwn) {
-      check('a slow one ends a new login of its own user, but not that of another', async (t, shop) => {
+      const checkBothForms: typeof check = (title, body, ...rest) => {
+        check(title, body, ...rest)
+        check(`${title}, with a list`, (t, shop) => body(t, Object.assign(shop, { keep: ['cart'] })), ...rest)
+      }
+
+      checkBothForms('a slow one ends a new login of its own user, but not that of another', async (t, shop) => {
         for (const [first, path, user] of [
-          ['/confirm', '/confirm', 'nobody'],
+          // With a list, the login is another session, which the logout does not reach. The guarantees list this race.
+          ...(shop.keep ? [] : [['/confirm', '/confirm', 'nobody'] as const]),
           ['/enter', '/confirm', 'ann (confirmed)'],
           ['/fill', '/confirm', 'ann (confirmed)'],
         ] as const) {
@@ -495,7 +503,7 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
         }
       })
 
-      check('a slow one spares the login of another user that follows a new id', async (t, shop) => {
+      checkBothForms('a slow one spares the login of another user that follows a new id', async (t, shop) => {
         const browser = await shop.logIn()
         await during(shop, browser, '/logout?wait', async () => {
           for (const path of ['/rename', '/enter']) await browser.at(shop.ports[setUp.kind === 'tomcat' ? 0 : 1], path)
@@ -504,6 +512,7 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       })
 
       if (setUp.kind === 'delta') {
+        // Only a session that keeps its record shows the new user without the notice.
         check(
           'a slow one spares the login of another user, although the notice of that is lost',
           async (t, shop) => {
@@ -517,7 +526,7 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
         )
       }
 
-      check(
+      checkBothForms(
         'a slow one also ends a session whose thief has changed the id and logged in with the old one',
         async (t, shop) => {
           const victim = await shop.logIn()
@@ -531,73 +540,82 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
       )
 
       for (const first of [[], ['/logout']]) {
-        check(`a slow regenerate leaves the cookie of ${[...first, '/confirm'].join(' and ')}`, async (t, shop) => {
-          const browser = await shop.logIn()
-          await during(shop, browser, '/refresh?linger', async () => {
-            for (const path of [...first, '/confirm']) await browser.at(shop.ports[1], path)
-          })
-          t.is(await shop.userOf(browser), 'ann (confirmed)')
-        })
+        checkBothForms(
+          `a slow regenerate leaves the cookie of ${[...first, '/confirm'].join(' and ')}`,
+          async (t, shop) => {
+            const browser = await shop.logIn()
+            await during(shop, browser, '/refresh?linger', async () => {
+              for (const path of [...first, '/confirm']) await browser.at(shop.ports[1], path)
+            })
+            t.is(await shop.userOf(browser), 'ann (confirmed)')
+          },
+        )
       }
 
-      check('a slow request without a user leaves the cookie of a login that came meanwhile', async (t, shop) => {
-        const { group, ports } = shop
-        const rows = [
-          ['/fill', '/rename?wait'],
-          ['/fill', '/rename?wait', '/rename'],
-          ['/fill', '/rename?linger'],
-          ['/fill', '/tell?wait'],
-          ['/fill', '/tell?wait', '/rename'],
-          ['/fill', '/tell?linger'],
-          ['/login', '/fill?idle', '/logout'],
-          ['/login', '/fill?idle', '/end-all'],
-          ['/login', '/tell?wait', '/logout'],
-          ['/login', '/tell?linger'],
-          ['/login', '/logout?wait', '/logout'],
-          ['/login', '/logout?linger'],
-          ['/login', '/logout?linger', '/fill'],
-          ['/login', '/tell?linger', '/fill'],
-        ] as const
-        for (const [first, slowPath, ...meanwhile] of rows) {
-          // Tribes does not tell the other members which id a session has replaced.
-          for (const port of setUp.kind === 'tomcat' ? [ports[0]] : [ports[0], ports[1]]) {
-            const browser = new Browser(ports[0])
-            await group.settled(browser.get(first))
-            const [arrived, loggedIn] = [meeting(), meeting()]
-            shop.wait = () => arrived().then(loggedIn)
-            const slow = browser.get(slowPath)
-            await group.settled(arrived())
-            for (const path of [...meanwhile, '/confirm']) {
+      checkBothForms(
+        'a slow request without a user leaves the cookie of a login that came meanwhile',
+        async (t, shop) => {
+          const { group, ports } = shop
+          const rows = [
+            ['/fill', '/rename?wait'],
+            ['/fill', '/rename?wait', '/rename'],
+            ['/fill', '/rename?linger'],
+            ['/fill', '/tell?wait'],
+            ['/fill', '/tell?wait', '/rename'],
+            ['/fill', '/tell?linger'],
+            ['/login', '/fill?idle', '/logout'],
+            ['/login', '/fill?idle', '/end-all'],
+            ['/login', '/tell?wait', '/logout'],
+            ['/login', '/tell?linger'],
+            ['/login', '/logout?wait', '/logout'],
+            ['/login', '/logout?linger'],
+            ['/login', '/logout?linger', '/fill'],
+            ['/login', '/tell?linger', '/fill'],
+          ] as const
+          for (const [first, slowPath, ...meanwhile] of rows) {
+            // Tribes does not tell the other members which id a session has replaced.
+            for (const port of setUp.kind === 'tomcat' ? [ports[0]] : [ports[0], ports[1]]) {
+              const browser = new Browser(ports[0])
+              await group.settled(browser.get(first))
+              const [arrived, loggedIn] = [meeting(), meeting()]
+              shop.wait = () => arrived().then(loggedIn)
+              const slow = browser.get(slowPath)
+              await group.settled(arrived())
+              for (const path of [...meanwhile, '/confirm']) {
+                await group.elapse(100)
+                await group.settled(browser.at(port, path))
+              }
               await group.elapse(100)
-              await group.settled(browser.at(port, path))
+              await group.settled(loggedIn().then(() => slow))
+              t.is(await shop.userOf(browser), 'ann (confirmed)', [first, slowPath, ...meanwhile].join(' '))
             }
-            await group.elapse(100)
-            await group.settled(loggedIn().then(() => slow))
-            t.is(await shop.userOf(browser), 'ann (confirmed)', [first, slowPath, ...meanwhile].join(' '))
           }
-        }
-      })
+        },
+      )
 
-      check('a slow request begins a session for its message if its client has not logged in', async (t, shop) => {
-        const { ports } = shop
-        const rows = [
-          ['/tell?linger', 'phone', '/confirm'],
-          ['/tell?linger', 'phone', '/rename'],
-          ['/end-all?linger', 'phone', '/confirm'],
-          ['/tell?wait', 'laptop', '/rename'],
-          ['/leave?wait', 'laptop', '/rename'],
-        ] as const
-        for (const [slowPath, device, path] of rows) {
-          const devices = { laptop: await shop.logIn(), phone: await shop.logIn() }
-          let before = devices.laptop
-          await during(shop, devices.laptop, slowPath, async () => {
-            await devices[device].at(ports[setUp.kind === 'tomcat' ? 0 : 1], path)
-            before = new Browser(ports[1], devices.laptop.cookies)
-          })
-          t.is(await shop.userOf(before), 'nobody')
-          t.is(await shop.userOf(devices.laptop), 'nobody (told)', `${slowPath} ${device} ${path}`)
-        }
-      })
+      checkBothForms(
+        'a slow request begins a session for its message if its client has not logged in',
+        async (t, shop) => {
+          const { ports } = shop
+          const rows = [
+            ['/tell?linger', 'phone', '/confirm'],
+            ['/tell?linger', 'phone', '/rename'],
+            ['/end-all?linger', 'phone', '/confirm'],
+            ['/tell?wait', 'laptop', '/rename'],
+            ['/leave?wait', 'laptop', '/rename'],
+          ] as const
+          for (const [slowPath, device, path] of rows) {
+            const devices = { laptop: await shop.logIn(), phone: await shop.logIn() }
+            let before = devices.laptop
+            await during(shop, devices.laptop, slowPath, async () => {
+              await devices[device].at(ports[setUp.kind === 'tomcat' ? 0 : 1], path)
+              before = new Browser(ports[1], devices.laptop.cookies)
+            })
+            t.is(await shop.userOf(before), 'nobody')
+            t.is(await shop.userOf(devices.laptop), 'nobody (told)', `${slowPath} ${device} ${path}`)
+          }
+        },
+      )
 
       check('a regenerate with the old cookie leaves the new cookie', async (t, shop) => {
         const browser = await shop.logIn()
@@ -635,29 +653,32 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
 
       // Tribes merges nothing, so the members keep different sessions there.
       if (setUp.kind !== 'tomcat') {
-        check('two members that change the id for one user at once give it the same id', async (t, shop) => {
+        checkBothForms('two members that change the id for one user at once give it the same id', async (t, shop) => {
           t.deepEqual(await atOnce(shop, '/fill', ['/confirm', '/confirm']), ['ann (confirmed)', 'ann (confirmed)'])
           t.is((await shop.group.settled(shop.group.web[2].users.listSessions('ann'))).sessions.length, 1)
           const users = await atOnce(shop, '/confirm', ['/rename', '/rename'])
           t.deepEqual(users, ['ann (confirmed)', 'ann (confirmed)'])
         })
 
-        check('nobody gets the login of another client that changes the id at the same time', async (t, shop) => {
-          const rows = [
-            ['/fill', '/confirm', '/rename'],
-            ['/fill', '/confirm', '/enter'],
-            ['/fill', '/rename-and-confirm', '/rename'],
-            ['/enter', '/confirm', '/rename'],
-            ['/enter', '/rename-and-confirm', '/rename'],
-          ] as const
-          for (const [first, victim, stranger] of rows) {
-            t.notRegex((await atOnce(shop, first, [victim, stranger]))[1] ?? '', /ann|confirmed/, victim + stranger)
-            t.notRegex((await atOnce(shop, first, [stranger, victim]))[0] ?? '', /ann|confirmed/, stranger + victim)
-          }
-        })
+        checkBothForms(
+          'nobody gets the login of another client that changes the id at the same time',
+          async (t, shop) => {
+            const rows = [
+              ['/fill', '/confirm', '/rename'],
+              ['/fill', '/confirm', '/enter'],
+              ['/fill', '/rename-and-confirm', '/rename'],
+              ['/enter', '/confirm', '/rename'],
+              ['/enter', '/rename-and-confirm', '/rename'],
+            ] as const
+            for (const [first, victim, stranger] of rows) {
+              t.notRegex((await atOnce(shop, first, [victim, stranger]))[1] ?? '', /ann|confirmed/, victim + stranger)
+              t.notRegex((await atOnce(shop, first, [stranger, victim]))[0] ?? '', /ann|confirmed/, stranger + victim)
+            }
+          },
+        )
       }
 
-      check('a slow request with the old id neither gets nor ends what followed a new id', async (t, shop) => {
+      checkBothForms('a slow request with the old id neither gets nor ends what followed a new id', async (t, shop) => {
         const { group, ports } = shop
         const rows = [
           ['/fill', '/confirm', '/rename', 'ann (confirmed)', 'nobody'],
@@ -761,14 +782,15 @@ async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) 
     rename: async session => void (await session.changeId()),
     async confirm(session) {
       Object.assign(session, { user: 'ann', note: ' (confirmed)' })
-      await session.login('ann')
+      await session.login('ann', { keep: shop.keep })
+      if (shop.keep) Object.assign(session, { user: 'ann', note: ' (confirmed)' })
     },
     async 'rename-and-confirm'(session) {
       void session.changeId()
       Object.assign(session, { user: 'ann', note: ' (confirmed)' })
     },
     async enter(session) {
-      await session.login('eve')
+      await session.login('eve', { keep: shop.keep })
       session.user = 'eve'
     },
     async switch(session, _cluster, request, between) {

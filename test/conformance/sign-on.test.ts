@@ -11,40 +11,47 @@ import { adapters } from './adapters.js'
 const SSO = 'tribeline.sso'
 
 /** `/<what>?<principal>`. */
-const application: VisitHandler = async ({ url, session, end }) => {
-  const [path = '', principal = 'ann'] = url.split('?')
-  switch (path.split('/').at(-1)) {
-    case 'login':
-      try {
-        await session.login(principal)
+const applicationWith =
+  (form: object): VisitHandler =>
+  async ({ url, session, end }) => {
+    const [path = '', principal = 'ann'] = url.split('?')
+    switch (path.split('/').at(-1)) {
+      case 'login':
+        try {
+          await session.login(principal, form)
+          return session.id
+        } catch (error) {
+          return (error as { code?: string }).code ?? String(error)
+        }
+      case 'logout':
+        await session.logout()
+        return ''
+      case 'invalidate':
+        session.invalidate()
+        return ''
+      case 'end':
+        end()
+        return ''
+      case 'rename':
+        await session.changeId()
+        return ''
+      case 'write':
+        session.written = true
         return session.id
-      } catch (error) {
-        return (error as { code?: string }).code ?? String(error)
-      }
-    case 'logout':
-      await session.logout()
-      return ''
-    case 'invalidate':
-      session.invalidate()
-      return ''
-    case 'end':
-      end()
-      return ''
-    case 'rename':
-      await session.changeId()
-      return ''
-    case 'write':
-      session.written = true
-      return session.id
-    case 'id':
-      return session.id
-    default:
-      return session.principal ?? 'nobody'
+      case 'id':
+        return session.id
+      default:
+        return session.principal ?? 'nobody'
+    }
   }
-}
 
-for (const [turn, adapter] of adapters.entries()) {
-  const { name } = adapter
+const FORMS = [{}, { keep: ['written'] }]
+
+for (const { turn, adapter, form } of FORMS.flatMap(form =>
+  adapters.map((adapter, turn) => ({ turn, adapter, form })),
+)) {
+  const name = `${adapter.name}${'keep' in form ? ' with a list' : ''}`
+  const application = applicationWith(form)
   const next = adapters[(turn + 1) % adapters.length]!
 
   test(`${name}: a login gives the session a new id and a principal, and a logout ends the session`, async t => {
@@ -80,7 +87,7 @@ for (const [turn, adapter] of adapters.entries()) {
     const [cluster] = userMembers({}, { onShortfall: 'throw' })
     cluster.store.outcome = 'short'
     const port = await adapter.serve(t, { cluster, secret }, ({ url, session }) => {
-      if (url === '/login') void session.login('ann')
+      if (url === '/login') void session.login('ann', form)
       else if (url === '/logout') void session.logout()
       return session.principal ?? 'nobody'
     })
@@ -192,6 +199,7 @@ for (const [turn, adapter] of adapters.entries()) {
   })
 }
 
+const application = applicationWith({})
 const [adapter] = adapters as [(typeof adapters)[0]]
 
 test('a sign-on cookie is ignored if its signature is wrong, and removed if the sign-on has ended', async t => {

@@ -3,6 +3,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import test from 'ava'
 import { createClient } from 'redis'
 import { RedisProcess } from '../../bench/harness/redis-process.js'
+import { sessionOf } from '../../lib/web/http/express-session.js'
+import { Browser } from '../conformance/adapter-suite.js'
+import { serveDropIn } from '../conformance/drop-in.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { clientOf, open, redisGroup } from './redis-group.js'
 
@@ -126,4 +129,19 @@ test.serial('if Redis refuses writes, a session that needs a renewal can still b
   for (const key of await admin.keys('tl:{*')) await admin.pexpire(key, 60_000)
   await admin.config('SET', 'min-replicas-to-write', 1)
   for (const reader of [b, await member('c')]) t.is((await open(reader, session.id))?.get('user'), 'ann')
+})
+
+test.serial('a login that a full Redis refuses leaves the earlier session as it was', async t => {
+  const { admin, member } = await redisGroup(t)
+  const port = await serveDropIn(t, { cluster: await member('a'), onError() {} }, async (req, bag) => {
+    if (req.path === '/cart') bag.cart = 'tea'
+    if (req.path === '/login') await sessionOf(req).login('ann', { keep: ['cart'] })
+    return `${sessionOf(req).principal} ${bag.cart}`
+  })
+  const browser = new Browser(port)
+  await browser.get('/cart')
+  await admin.config('SET', 'maxmemory', '1')
+  t.is((await browser.get('/login')).status, 503)
+  await admin.config('SET', 'maxmemory', '0')
+  t.is((await browser.get('/')).text, '"undefined tea"')
 })

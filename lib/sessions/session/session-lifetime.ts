@@ -28,3 +28,15 @@ export function startLifetime(session: Session, seconds: number | undefined, clu
   session.setReserved(ENDS_AT, writeNumber(Math.ceil(clusterMs) + seconds * 1_000))
   session.maxInactiveInterval = uncappedIdleOf(session)
 }
+
+/** The `maxLifetime` of a session whose lifetime starts again: the shorter one of its own and the configured one. */
+export function renewedLifetimeOf(session: Session, configured: number | undefined): number | undefined {
+  const inherited = lifetimeOf(session)
+  return inherited && configured ? Math.min(inherited, configured) : inherited || configured
+}
+
+/** Gives a copy the running deadline of its original. If that has none, the copy keeps its own. */
+export function continueLifetime(copy: Session, original: Session, clusterMs: number): void {
+  startLifetime(copy, lifetimeOf(original), clusterMs)
+  copy.endBy(original.reserved(ENDS_AT))
+}

@@ -1,6 +1,7 @@
 import { mapLimited } from '../../base/collections/map-limited.js'
 import { InvalidOptionError, LoginRefusedError, SessionInvalidError } from '../../base/errors.js'
 import { type MemberId, startedAtMs } from '../../channel/membership/member.js'
+import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import { compareStamps } from '../../replication/model/stamp.js'
@@ -77,33 +78,32 @@ export class LoginLimits {
   }
 
   /** Logs in; see `Users.login`. */
-  async login(
-    session: Session,
-    principal: string,
-    policy: LoginPolicy,
-    { replaces, ...options }: LoginTerms,
-  ): Promise<SendReceipt> {
+  async login(session: Session, principal: string, policy: LoginPolicy, options: LoginTerms): Promise<SendReceipt> {
     const { logins, receipts } = this.#deps
     const { maxSessions, whenFull } = policy
+    const isReplaced = (other: SessionSummary): boolean => options.replaces?.includes(other) === true
     if (whenFull === 'refuse') {
-      const others = (await this.#logins(principal)).filter(login => !has(login, session.key ?? replaces?.key))
+      const others = (await this.#logins(principal)).filter(
+        login => !has(login, session.key) && !login.sessions.some(isReplaced),
+      )
       if (others.length >= maxSessions) throw new LoginRefusedError(maxSessions)
       checkValid(this.#deps.sessions, session)
     }
-    const before = loginAttributes(session)
+    const before = loginAttributes(session, options.configuredLifetime)
     // The other members can find the login only if one of its owners has it.
     const ack = (options.ack ?? receipts.ack) === 'none' ? 'applied' : options.ack
-    const receipt = logins.write(session, principal, policy, ack === undefined ? options : { ...options, ack })
+    const written = logins.write(session, principal, policy, ack === undefined ? options : { ...options, ack })
     const { key } = session
-    if (receipt === undefined || key === undefined) throw new SessionInvalidError(session.id)
-    if (whenFull !== 'refuse') replaces?.end()
+    if ((written === undefined && !session.isValid) || key === undefined) throw new SessionInvalidError(session.id)
+    // The same login within one millisecond changes nothing.
+    const receipt = written ?? Promise.resolve(NOTHING_WANTED)
     // If too few members acknowledge the login, it is written all the same. The caller gets the error at the end.
     const isConfirmed = await receipt.then(
       ({ outcome }) => outcome === 'met',
       () => false,
     )
     if (!isConfirmed) this.#again([principal])
-    if (await this.#admits(principal, key, replaces?.key)) return receipt
+    if (await this.#admits(principal, key, isReplaced)) return receipt
     logins.rollBack(session, before)
     throw new LoginRefusedError(maxSessions)
   }
@@ -126,7 +126,11 @@ export class LoginLimits {
   }
 
   /** Ends what is above the limit after a login. Returns false if that login itself must be rolled back. */
-  async #admits(principal: string, session: RecordKey, replaced: RecordKey | undefined): Promise<boolean> {
+  async #admits(
+    principal: string,
+    session: RecordKey,
+    isReplaced: (other: SessionSummary) => boolean,
+  ): Promise<boolean> {
     const { index, records } = this.#deps
     const {
       items: [found = []],
@@ -134,7 +138,7 @@ export class LoginLimits {
     } = await index.byPrincipal([principal])
     // It may be that no owner with this login has responded.
     const own = records.summarize(session)
-    const logins = this.#joined([...found.filter(({ key }) => key !== replaced), ...(own === undefined ? [] : [own])])
+    const logins = this.#joined([...found.filter(other => !isReplaced(other)), ...(own === undefined ? [] : [own])])
     const surplus = surplusOf(logins)
     const refuses = logins.find(login => has(login, session))?.policy?.whenFull === 'refuse'
     if (!refuses) await this.#endAll(principal, surplus)

@@ -35,6 +35,8 @@ export interface StrategyDeps extends SessionEnvironment {
   readonly sessions: SessionManager
   readonly records: UserRecords
   readonly receipts: ReceiptOptions
+  /** Whether a write can fail although this member has all sessions. */
+  readonly needsQuorum?: boolean
   /** Whether the session of a record has not expired. */
   isLive(key: RecordKey): boolean
   /** Whether the application listens for the end of sessions. */
@@ -60,12 +62,17 @@ export function localLogins(deps: StrategyDeps): LoginStrategy {
     revocation: {},
     login(session, principal, policy, options) {
       const { maxSessions, whenFull } = policy
+      const { replaces } = options
+      const isReplaced = (key: RecordKey): boolean => replaces?.includes({ key }) === true
       const isOther = ({ sessions }: UserLogin): boolean =>
-        sessions.length > 0 && !sessions.includes(session.key ?? options.replaces?.key ?? '')
+        sessions.length > 0 && !sessions.some(key => key === session.key || isReplaced(key))
       if (maxSessions > 0 && whenFull === 'refuse' && records.logins(principal).filter(isOther).length >= maxSessions) {
         throw new LoginRefusedError(maxSessions)
       }
-      return writer.write(session, principal, policy, options)
+      // Every member enforces the limit from the stored sessions, so one that would count must end together with the write.
+      const endsAtOnce = !deps.needsQuorum || (maxSessions > 0 && records.sessions.keys(principal).some(isReplaced))
+      const terms = replaces && endsAtOnce ? { ...options, replaces: { ...replaces, written: replaces.end } } : options
+      return writer.write(session, principal, policy, terms)
     },
     isInUse(signOn) {
       const linked = records.linked.keys(signOn)

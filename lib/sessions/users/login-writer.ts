@@ -8,7 +8,7 @@ import type { CommitOptions } from '../session/delta-manager-options.js'
 import { LOGIN, PRINCIPAL, ROLES, writeRoles } from '../session/principal.js'
 import { ENDS_AT, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
 import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
-import { LIFETIME, LIFETIME_NAMES, lifetimeOf, startLifetime } from '../session/session-lifetime.js'
+import { LIFETIME, LIFETIME_NAMES, renewedLifetimeOf, startLifetime } from '../session/session-lifetime.js'
 import type { SessionManager } from '../session/session-manager.js'
 import type { Enforcement } from './enforcement.js'
 import { encodeLogin, type LoginPolicy } from './login-policy.js'
@@ -27,10 +27,21 @@ export interface LoginWriteOptions extends Omit<CommitOptions, 'storeEmpty'> {
   readonly roles?: readonly string[]
 }
 
+/** The session whose place a login takes. */
+export interface ReplacedSession {
+  /** Whether a session is that one, or was begun by the other request of a double click. Neither counts towards the limit. */
+  includes(session: { readonly key: RecordKey; readonly id?: string | undefined }): boolean
+  /** Called when the login is written. It can still be lost or refused. */
+  written(): void
+  /** Ends the session now. Otherwise the caller does that when the login has succeeded. */
+  end(): void
+}
+
 /** What only the HTTP layer knows of a login. */
 export interface LoginTerms extends LoginWriteOptions {
-  /** The session whose place the new one takes. It does not count towards the limit, and ends when the login is admitted. */
-  readonly replaces?: { readonly key: RecordKey | undefined; end(): void } | undefined
+  readonly replaces?: ReplacedSession | undefined
+  /** The application's `maxLifetime`, in seconds. */
+  readonly configuredLifetime?: number | undefined
   /** Whether the `maxLifetime` goes on, although the session had no user. */
   readonly keepsDeadline?: boolean
 }
@@ -71,18 +82,18 @@ export class LoginWriter {
     session: Session,
     principal: string,
     policy: LoginPolicy,
-    { keepId, signOn, roles = [], replaces, keepsDeadline, ...send }: LoginTerms,
+    { keepId, signOn, roles = [], replaces, keepsDeadline, configuredLifetime, ...send }: LoginTerms,
   ): Promise<SendReceipt> | undefined {
     const { clock, records, enforcement, sessions, store } = this.#deps
     const note = encodeLogin({ atMs: clock.wall(), policy })
-    const before = loginAttributes(session)
+    const before = loginAttributes(session, configuredLifetime)
     const { id, key, principal: formerPrincipal } = session
     const link = signOnOf(session)
     const isSame = link !== undefined && records.signOns.text(link) === principal
     const isAgain = key !== undefined && keepId !== true && session.principal === principal
     const restarts =
       keepsDeadline !== true && (before.get(PRINCIPAL) ?? session.pendingDelta.base(PRINCIPAL)) === undefined
-    if (restarts) startLifetime(session, lifetimeOf(session), clusterTimeOf(this.#deps)())
+    if (restarts) startLifetime(session, renewedLifetimeOf(session, configuredLifetime), clusterTimeOf(this.#deps)())
     session.principal = principal
     const begun = signOn === true && !isSame ? this.#beginSignOn(principal, note, session) : undefined
     session.setReserved(LOGIN, note)
@@ -102,11 +113,11 @@ export class LoginWriter {
     const login = { id: session.id, formerId: id, note, before: key === undefined ? undefined : before, signOn: begun }
     receipt?.catch(error => {
       if (!(error instanceof SessionUnavailableError)) return
-      restore(session, before, id)
+      if (!session.isInvalidated) restore(session, before, id)
       void this.#lost.rollBack(login)
     })
     if (isAgain) sessions.history?.loggedInAgain(id, session.id)
-    replaces?.end()
+    replaces?.written()
     if (isSame) store.write(link, new Map([[LOGIN, note], ...(restarts ? deadlineOf(session) : [])]))
     else if (link !== undefined) enforcement.unlinked(link, 'local', 'logout', formerPrincipal)
     enforcement.flush()
@@ -147,10 +158,12 @@ function deadlineOf(session: Session): (readonly [string, Uint8Array | undefined
 }
 
 /** What a login changes in a session. */
-export function loginAttributes(session: Session): AttributeWrites {
+export function loginAttributes(session: Session, configuredLifetime: number | undefined): AttributeWrites {
+  const hasLifetime = (session.endsInMs ?? configuredLifetime) !== undefined
   return new Map(
-    [PUBLIC_ID, PRINCIPAL, ROLES, LOGIN, SIGN_ON, ...(session.endsInMs === undefined ? [] : LIFETIME_NAMES)].map(
-      name => [name, session.reserved(name)],
-    ),
+    [PUBLIC_ID, PRINCIPAL, ROLES, LOGIN, SIGN_ON, ...(hasLifetime ? LIFETIME_NAMES : [])].map(name => [
+      name,
+      session.reserved(name),
+    ]),
   )
 }

@@ -6,6 +6,7 @@ import { LOGIN } from '../session/principal.js'
 import type { Session } from '../session/session.js'
 import { sameBytes } from '../session/session-delta.js'
 import type { SessionManager } from '../session/session-manager.js'
+import { SIGN_ON } from './user-records.js'
 
 const AGAIN_MS = 1_000
 /** After this time, a login that was stored all the same stays. */
@@ -65,9 +66,12 @@ export class LostLogins {
     this.#isStopped = true
   }
 
-  async #undo(session: Session, { before, formerId, note }: LostLogin): Promise<void> {
+  async #undo(session: Session, { before, formerId, note, signOn }: LostLogin): Promise<void> {
     // The user may have logged in again in the same session.
     if (!sameBytes(session.reserved(LOGIN), note)) return
+    // The end of a user's session would also end a sign-on that is older than this login.
+    if (before === undefined && signOn === undefined && session.reserved(SIGN_ON) !== undefined)
+      session.principal = undefined
     if (before === undefined) return void (await session.invalidate())
     restore(session, before, formerId)
     await this.#deps.sessions.commit(session)

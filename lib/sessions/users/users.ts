@@ -85,6 +85,8 @@ export interface UsersDeps extends SessionEnvironment {
   readonly sessions: SessionManager
   /** How {@link Users.endAll} is acknowledged: the options of the session manager. */
   readonly receipts: ReceiptOptions
+  /** Whether `sessions.quorum` is set. @internal */
+  readonly needsQuorum?: boolean
   readonly latency?: AckLatency | undefined
   /** Undefined: the members persist nothing. */
   readonly stored?: StoredReceipt | undefined

@@ -188,4 +188,6 @@ test.serial('endAll and login warn once of a mistake, and not in a correct appli
     await site.visit(jar, logIn(user, { keep }))
     t.is(countOf('TRIBELINE_INHERITED_ATTRIBUTES'), count)
   }
+  await site.visit(jar, logIn('ann', { keep: 'cart' }))
+  t.true(warn.calledWithMatch(sinon.match("['cart']"), { code: 'TRIBELINE_INVALID_KEEP' }))
 })

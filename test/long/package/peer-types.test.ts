@@ -37,7 +37,7 @@ for (const [cell, entries] of groups) {
       join(project, 'app.cts'),
       entries.map((entry, n) => `import part${n} = require('${entry}')\n`).join(''),
     )
-    const compilerOptions = { strict: true, module: 'nodenext', target: 'es2022', types: ['node'], noEmit: true }
+    const compilerOptions = { strict: true, module: 'nodenext', target: 'es2022', types: [], noEmit: true }
     writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
     const { status, stdout } = spawnSync(process.execPath, ['node_modules/ts7/bin/tsc', '-p', project], {
       encoding: 'utf8',

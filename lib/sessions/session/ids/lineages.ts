@@ -14,6 +14,7 @@ import { readWriteToken } from '../write-token.js'
 import { noteChange } from './cookie-rule.js'
 import { digestOf, HistoryTable, RECENT_MS, type Successors } from './history-table.js'
 import { type Fact, Notices } from './notices.js'
+import { noteLogin } from './repeated-logins.js'
 
 /** Reserved attribute of a record without a session id: a lineage whose end some member may have missed. */
 export const ENDED = '\u0000endedLineage'
@@ -37,7 +38,7 @@ export interface HistoryDeps extends Pick<SessionEnvironment, 'store' | 'onChang
   readonly seed: number
   readonly channel: Channel
   readonly backend: Pick<SessionBackend, 'peek' | 'topology' | 'noteWrite' | 'outlastCaches'>
-  /** The option of the sessions. */
+  /** The cluster's option `sessions.ack`. */
   readonly ack: CommitOptions['ack']
   readonly isStandalone?: boolean
   keyOf(id: string): RecordKey | undefined
@@ -108,6 +109,8 @@ export class Lineages {
     else if (fact[0] === 'ended') this.endHere(name)
     else if (fact[0] === 'spared') table.edit(name).successors = undefined
     else if (fact[0] === 'loggedInAgain') table.edit(name).logins = latest(table.get(name)?.logins ?? [], [fact[2]])
+    else if (fact[0] === 'loggedInAnew')
+      noteLogin(table, name, { call: fact[2], id: fact[3], token: fact[4], atMs: Number(fact[5]) })
     else if (fact[0] === 'endAfterId') this.#endAfter(name)
     else if (fact[0] === 'endLoginsAfterId') for (const id of table.get(name)?.logins ?? []) this.#endRenamed(id)
     else if (fact[0] === 'endAfterPrincipal') for (const lineage of table.lineagesOf(name)) this.#endSuccessors(lineage)

@@ -24,7 +24,13 @@ interface ConnectRequest extends IncomingMessage {
 /** Middleware for Connect, Express and plain `node:http`. */
 export type SessionHandler = (req: IncomingMessage, res: ServerResponse, next: (error?: unknown) => void) => void
 
+/**
+ * `req.session` with its type. Like the type of `req.session`, it ignores that a request has no session after `destroy`, or if
+ * `filter` excludes it.
+ */
+export function sessionOf(req: IncomingMessage & { session: object }): RequestSession
 /** `req.session` with its type. Undefined if the request has no session: without the middleware, or by `filter`. */
+export function sessionOf(req: IncomingMessage): RequestSession | undefined
 export function sessionOf(req: IncomingMessage): RequestSession | undefined {
   return exchangeOf(req)?.facade
 }

@@ -3,6 +3,7 @@ import { inspect } from 'node:util'
 import { InvalidOptionError } from '../../../base/errors.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { warnOfFunction } from '../../../sessions/session/session-delta.js'
+import { presentOf } from '../requests/use/present-view.js'
 import { callBack, type SessionCallback } from '../requests/use/session-callbacks.js'
 import type { Cookie } from '../stores/express-cookie.js'
 
@@ -12,6 +13,8 @@ export interface SessionOwner {
   idOf(session: Session): string
   /** The session's cookie, or one with these attributes. */
   makeCookie(session: Session, attributes?: object): Cookie
+  /** The handle of `req.session`, if that shows this session. */
+  handleOf(session: Session): SessionHandle | undefined
   perform(method: 'save' | 'reload' | 'destroy' | 'regenerate', handle: SessionHandle): unknown
 }
 
@@ -93,16 +96,18 @@ export class SessionHandle implements ProxyHandler<object> {
   }
 
   get(target: object, name: string | symbol, receiver?: unknown): unknown {
-    if (name === 'cookie') return this.cookie
+    if (name === 'cookie') return this.#cookieToChange
     if (name === 'id') return this.owner.idOf(this.session)
     if (name === 'req') return this.owner.request
-    if (name === HANDLE) return this
+    if (name === HANDLE) return this.#afterLogin ?? this
     return isData(target, name) ? this.session.pendingDelta.get(name) : Reflect.get(target, name, receiver)
   }
 
   set(target: object, name: string | symbol, value: unknown): boolean {
     if (name === 'id' || name === 'req') return false
     if (name === '__proto__') return true
+    const next = this.#afterLogin
+    if (next !== undefined) Reflect.set(next.object, name, value)
     if (name === 'cookie') {
       this.usedCookie = this.owner.makeCookie(this.session, Object(value))
       return true
@@ -124,6 +129,8 @@ export class SessionHandle implements ProxyHandler<object> {
   }
 
   deleteProperty(target: object, name: string | symbol): boolean {
+    const next = this.#afterLogin
+    if (next !== undefined) Reflect.deleteProperty(next.object, name)
     if (isData(target, name)) this.#attributes.delete(name)
     return Reflect.deleteProperty(target, name)
   }
@@ -143,6 +150,21 @@ export class SessionHandle implements ProxyHandler<object> {
     if (name in target || !this.has(target, name)) return Reflect.getOwnPropertyDescriptor(target, name)
     const isOpen = name !== 'id' && name !== 'req'
     return { value: this.get(target, name), writable: isOpen, enumerable: isOpen, configurable: true }
+  }
+
+  /** The session that a login of this request has put in place of this one. It gets all changes and calls, but no reads. */
+  get #afterLogin(): SessionHandle | undefined {
+    const present = presentOf(this.session)
+    return present === this.session ? undefined : this.owner.handleOf(present)
+  }
+
+  get #cookieToChange(): Cookie {
+    const next = this.#afterLogin
+    if (next === undefined) return this.cookie
+    return new Proxy(this.cookie, {
+      get: (cookie, name) => Reflect.get(cookie, name),
+      set: (cookie, name, value) => Reflect.set(cookie, name, value) && Reflect.set(next.cookie, name, value),
+    })
   }
 
   get #attributes(): Session | Session['pendingDelta'] {

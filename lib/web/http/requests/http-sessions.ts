@@ -9,6 +9,7 @@ import type { HistoryForHttp } from '../../../sessions/session/ids/id-history.js
 import type { Session } from '../../../sessions/session/session.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { isNearlyOverdue } from '../../../sessions/session/session-numbers.js'
+import { EVEN_IF_TIMED_OUT } from '../../../sessions/session/timed-out.js'
 
 type Full = Required<SessionManager>
 
@@ -192,6 +193,12 @@ export class HttpSessions {
       await visit(id)
     })
   }
+}
+
+/** For a logout that has found no session. It must end one that has only timed out, because an open socket could still extend that. */
+export function findTimedOut(sessions: HttpSessions, id: string): Session | undefined {
+  // A cached copy can still have an id that its session has lost.
+  return sessions.isOut || sessions.isFormerId(id) ? undefined : sessions.find(id, EVEN_IF_TIMED_OUT)
 }
 
 /** Without a history, a logout ends only its own session, and every response may change the cookie. */

@@ -4,6 +4,8 @@ import { type UnstoredEnds, unstoredEnds } from '../../../sessions/session/unsto
 import type { DerivedLogins } from '../requests/commit/derived-logins.js'
 import { debug } from '../requests/debug.js'
 import type { HttpSessions } from '../requests/http-sessions.js'
+import { findTimedOut } from '../requests/http-sessions.js'
+import { beforeHeaders } from '../requests/respond/node-headers.js'
 import { responsesUsing } from '../requests/use/running-accesses.js'
 import type { FailureCounter } from './response-guard.js'
 import { guardChange, guardCookie, guardLogout } from './response-guard.js'
@@ -54,6 +56,8 @@ export class StoreGuards {
     const [principal, user] = [view?.principal, view && this.#store.logins.namedIn(view.pendingDelta)]
     const id = view?.id ?? (sid && this.#store.idOf(sid))
     visit.arrival = { id, atMs: this.#store.start.now?.sessions.history.table.now() ?? 0, sentId, principal, user }
+    const sessions = this.#store.start.now?.sessions
+    if (view === undefined && id && sessions !== undefined) visit.timedOut = findTimedOut(sessions, id)
   }
 
   /**
@@ -62,6 +66,13 @@ export class StoreGuards {
    */
   guardChange(res: ServerResponse | undefined, visit: StoreVisit, current: () => Session | null | undefined): void {
     this.guardLogout(res, current)
+    const { timedOut } = visit
+    if (timedOut !== undefined && res !== undefined) {
+      beforeHeaders(res, () => {
+        const isLogout = current() === null || visit.hasAskedToEnd === true
+        if (isLogout && timedOut.isValid && !this.#store.sessions.isOut) timedOut.invalidate({ why: 'expired' })
+      })
+    }
     guardChange(res, hasFailed => {
       if (this.#store.start.now === undefined) return undefined
       const { sessions } = this.#store

@@ -1,3 +1,4 @@
+import { inspect } from 'node:util'
 import { InvalidStateError, SessionInvalidError } from '../../../../base/errors.js'
 import { queueOf } from '../../../../base/load/member-load.js'
 import { warn } from '../../../../base/warnings.js'
@@ -7,17 +8,25 @@ import type { SendReceipt } from '../../../../channel/topic.js'
 import { encodeText } from '../../../../channel/wire/text.js'
 import { endKindOf, markEnd } from '../../../../sessions/session/end-kind.js'
 import { LINEAGE } from '../../../../sessions/session/ids/id-history.js'
-import { ENDS_AT, type Session } from '../../../../sessions/session/session.js'
-import { lifetimeOf, startLifetime } from '../../../../sessions/session/session-lifetime.js'
+import { RepeatedLogins } from '../../../../sessions/session/ids/repeated-logins.js'
+import type { Session } from '../../../../sessions/session/session.js'
+import {
+  continueLifetime,
+  lifetimeOf,
+  renewedLifetimeOf,
+  startLifetime,
+} from '../../../../sessions/session/session-lifetime.js'
 import { markSuccessor } from '../../../../sessions/session/session-room.js'
 import { ignorable } from '../../../../sessions/session/temporary.js'
 import { type LoginTerms, signOnOf } from '../../../../sessions/users/login-writer.js'
-import { SIGN_ON } from '../../../../sessions/users/user-records.js'
 import { pausedTooOften, untilFresh } from '../after-wait.js'
 import { principalIn } from '../commit/derived-logins.js'
+import { findTimedOut } from '../http-sessions.js'
 import { SessionExchange, tooLate } from '../session-exchange.js'
 import type { HostUsers } from '../session-host.js'
 import { type OwnCookie, ownCookie } from './own-cookie.js'
+import { continueAs } from './present-view.js'
+import { attributesOf, ReplacingLogin } from './replacing-login.js'
 import {
   type FacadeOwner,
   facadeOf,
@@ -57,7 +66,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     }
     const { gate } = this
     const { history } = gate.sessions
-    const names = typeof options.keep === 'object' ? options.keep : undefined
+    const names = listIn(options.keep)
     markEnd(old, 'replaced')
     const lineage = names && history.handOn(old)
     const isThere = names !== undefined && this.#isThere(old)
@@ -65,7 +74,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const ended = this.#isLoggedInMeanwhile(old) ? undefined : this.endIfOpen(old)
     this.cookies.renew(old)
     this.cookies.hasKeptNothing = names !== undefined && !(isThere && (lineage ?? old.key) !== undefined)
-    const session = this.#successorOf(old, kept, names !== undefined)
+    const session = this.#successorOf(old, kept, names === undefined ? 'new' : 'renewed')
     if (isThere && lineage !== undefined && !session.isReadOnly) session.setReserved(LINEAGE, lineage)
     if (isThere) gate.logins.kept(session, old.principal)
     if (kept.length > 0 && ended !== undefined && !old.isInvalidated)
@@ -80,12 +89,18 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     return isOpen && !sessions.history.isOver(old) && !users?.isRevoked?.(old)
   }
 
-  /** A new session in place of another one. `keepsDuration`: whether its `maxLifetime` is as long. */
-  #successorOf(old: Session, attributes: Iterable<readonly [string, unknown]>, keepsDuration: boolean): Session {
+  /** A new session in place of another one. `lifetime`: what becomes of that one's `maxLifetime`. */
+  #successorOf(
+    old: Session,
+    attributes: Iterable<readonly [string, unknown]>,
+    lifetime: 'new' | 'renewed' | 'continued',
+  ): Session {
     const { gate } = this
     const session = gate.create(this.view, this.request, attributes, this.cookies.sent.id)
     if (old.key !== undefined) markSuccessor(session)
-    if (keepsDuration && !session.isReadOnly) startLifetime(session, lifetimeOf(old), gate.sessions.clusterMs())
+    if (lifetime === 'new' || session.isReadOnly) return session
+    if (lifetime === 'continued') continueLifetime(session, old, gate.sessions.clusterMs())
+    else startLifetime(session, renewedLifetimeOf(old, lifetimeOf(session)), gate.sessions.clusterMs())
     return session
   }
 
@@ -134,6 +149,10 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   #replace(old: Session, session: Session): RequestSession {
     this.cookies.keepTokenOf(old)
+    return this.#show(session)
+  }
+
+  #show(session: Session): RequestSession {
     this.#isDestroyed = false
     this.loaded = session
     this.#facade = undefined
@@ -167,10 +186,10 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     principal: string,
     { keep, ...options }: RequestLoginOptions,
   ): Promise<SendReceipt | undefined> {
-    const names = keep === undefined || keep === true ? undefined : typeof keep === 'object' ? (keep ?? []) : []
+    const names = keep === undefined || keep === true ? undefined : (listIn(keep) ?? [])
     const keepsId = options.keepId === true && names === undefined
     if (this.areHeadersSent && (!keepsId || session.key === undefined)) return this.#refuseNewId()
-    this.#endAfterSentId(session)
+    this.#endAfterSentId(session, principal)
     const former = principalIn(session)
     const inherits =
       keep === undefined &&
@@ -183,7 +202,14 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
       if (inherits) warn('TRIBELINE_INHERITED_ATTRIBUTES', INHERITED)
     }
     const keepsDeadline = names === undefined && former !== undefined
-    const terms: LoginTerms = { ...this.gate.send, signOn: this.signOn !== undefined, keepsDeadline, ...options }
+    const { send, lifetime: configuredLifetime } = this.gate
+    const terms: LoginTerms = {
+      ...send,
+      signOn: this.signOn !== undefined,
+      keepsDeadline,
+      configuredLifetime,
+      ...options,
+    }
     const login = this.writes.runWhenFresh(session, () => {
       if (names !== undefined || (!keepsId && !this.canRename)) return this.#logInAnew(session, principal, names, terms)
       const own = this.gate.sessions.isOvertaken(session, principal) ? this.#branch(session) : session
@@ -199,44 +225,51 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     return this.writes.holdFor(login)
   }
 
-  /**
-   * Logs a user into a new session with these attributes of the old one, or else with all of them and its cookie. The old session ends
-   * only when the login is admitted, so a refusal changes nothing.
-   */
+  /** Logs a user into a new session with these attributes of the old one, or else with all of them and its cookie. */
   #logInAnew(
     old: Session,
     principal: string,
     names: readonly string[] | undefined,
     terms: LoginTerms,
-  ): Promise<SendReceipt> | undefined {
-    const users = this.#users()
-    const isThere = this.#isThere(old)
-    const session = this.#successorOf(old, isThere ? attributesOf(old, names ?? old.names()) : [], true)
-    if (terms.keepsDeadline === true) session.endBy(old.reserved(ENDS_AT))
-    if (isThere && principalIn(old) === principal) session.setReserved(SIGN_ON, old.reserved(SIGN_ON))
-    this.beforeLogin(session, names === undefined)
-    let hasEnded = false
-    const end = (): void => {
-      if (hasEnded) return
-      hasEnded = true
-      markEnd(old, 'replaced')
-      const keepsSignOn = signOnOf(old) !== undefined && signOnOf(old) === signOnOf(session)
-      // Without a principal, the end is no logout, which would end the sign-on.
-      if (keepsSignOn && !old.isInvalidated) old.principal = undefined
-      if (!this.#isLoggedInMeanwhile(old)) this.endIfOpen(old)
-      this.cookies.renew(old)
-      forwardFrom(old)
-      this.#replace(old, session)
+  ): Promise<SendReceipt> {
+    const { cookies, view } = this
+    const { sessions } = this.gate
+    const { history } = sessions.manager
+    const id = cookies.isRenewed ? undefined : cookies.sent.id
+    const call = [principal, names, terms.roles]
+    return new ReplacingLogin({
+      ...{ old, principal, names, terms, sessions, view },
+      users: this.#users(),
+      repeats: history && id ? new RepeatedLogins(history, id, call, cookies.client.sinceMs) : undefined,
+      isThere: session => this.#isThere(session),
+      create: attributes => {
+        const session = this.#successorOf(old, attributes, terms.keepsDeadline === true ? 'continued' : 'renewed')
+        this.beforeLogin(session, names === undefined)
+        return session
+      },
+      switchTo: (session, from) => this.#switchTo(session, from),
+      end: session => {
+        const receipt = this.#isLoggedInMeanwhile(session) ? undefined : this.endIfOpen(session)
+        cookies.keepTokenOf(session)
+        return receipt
+      },
+      discard: session => void this.writes.run(() => session.invalidate()),
+    }).run()
+  }
+
+  /** Gives the request, and the objects of `old`, another session. Returns a function that undoes this. */
+  #switchTo(session: Session, old: Session): () => void {
+    const { cookies, current } = this
+    const { isRenewed } = cookies
+    cookies.renew(old)
+    continueAs(old, session)
+    this.#show(session)
+    return () => {
+      if (this.loaded !== session || session.isInvalidated) return
+      cookies.isRenewed = isRenewed
+      continueAs(session, old)
+      this.#show(current)
     }
-    const replacing: LoginTerms = { ...terms, keepId: true, replaces: { key: old.key, end } }
-    const receipt = users.login(session, principal, replacing)
-    receipt
-      ?.then(end, error => {
-        if (error instanceof SendError) end()
-        else if (!hasEnded && session.isValid) this.writes.run(() => session.invalidate())
-      })
-      .catch(error => this.refuse(error))
-    return receipt
   }
 
   /** Whether a stored session can get a new id from the cluster. */
@@ -261,12 +294,22 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     return this.writes.run(() => this.#invalidate(session))
   }
 
-  /** The request has not found its session. Another request may have regenerated it, and would still give that one to the client. */
-  #endAfterSentId(session: Session): void {
-    const { history } = this.gate.sessions
+  /**
+   * If the request has not found its session, ends what is left of it: the copy that another request is about to give to the client,
+   * or the record that has just timed out.
+   */
+  #endAfterSentId(session: Session, nextUser?: string): void {
+    const { sessions, send } = this.gate
     const { id } = this.cookies.sent
-    if (id === undefined || session.key !== undefined || session.isReadOnly || this.cookies.isRenewed) return
-    if (endKindOf(session) !== 'continued') history.endAfterId(id)
+    // Passport's logout saves the empty session first, so a new one may be stored already.
+    if (id === undefined || id === session.id || !session.isNew || session.isReadOnly || this.cookies.isRenewed) return
+    if (endKindOf(session) !== 'continued') sessions.history.endAfterId(id)
+    const timedOut = findTimedOut(sessions, id)
+    if (timedOut === undefined) return
+    // If the new session has joined the same sign-on, it decides whether that ends.
+    const endsSignOn = ![undefined, signOnOf(session)].includes(signOnOf(timedOut)) && timedOut.principal !== nextUser
+    markEnd(timedOut, 'replaced')
+    this.writes.run(() => (endsSignOn ? this.#invalidate(timedOut) : timedOut.invalidate({ ...send, why: 'expired' })))
   }
 
   #invalidate(session: Session): Promise<SendReceipt> | undefined {
@@ -314,11 +357,10 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
    */
   #branch(old: Session): Session {
     const { gate } = this
-    const session = this.#successorOf(old, old.entries(), true)
-    session.endBy(old.reserved(ENDS_AT))
+    const session = this.#successorOf(old, old.entries(), 'continued')
     const lineage = gate.sessions.history.of(old)
     if (lineage !== undefined) session.setReserved(LINEAGE, encodeText(lineage))
-    forwardFrom(old)
+    continueAs(old, session)
     this.#replace(old, session)
     return session
   }
@@ -337,8 +379,14 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   }
 }
 
-function attributesOf(session: Session, names: readonly string[]): (readonly [string, unknown])[] {
-  return names.filter(name => session.has(name)).map(name => [name, session.get(name)])
+/** The list in the option `keep`, if it is one. */
+function listIn(keep: unknown): readonly string[] | undefined {
+  if (typeof keep === 'string')
+    warn(
+      'TRIBELINE_INVALID_KEEP',
+      `The option keep is a string, so no attribute is kept. Pass a list: [${inspect(keep)}]`,
+    )
+  return typeof keep === 'object' && keep !== null ? (keep as readonly string[]) : undefined
 }
 
 /** Takes the kept attributes from a new session, if the old one was evicted from the cache and turns out to have ended. */

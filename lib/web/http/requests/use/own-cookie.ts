@@ -2,6 +2,7 @@ import type { Session } from '../../../../sessions/session/session.js'
 import { cookieMaxAge, type IdleDefaults, setCookieMaxAge } from '../../cookies/cookie-lifetime.js'
 import type { SessionCookieOptions } from '../../cookies/cookie-options.js'
 import type { ClientConnection } from '../../cookies/session-cookie.js'
+import { presentOf } from './present-view.js'
 
 /**
  * `req.session.cookie`, as in express-session. You can set `maxAge` and `expires` for this one session, for example for
@@ -40,11 +41,14 @@ export function ownCookie({ session, options, client, sessions, now }: OwnCookie
   const { path = '/', httpOnly = true, sameSite = 'lax', secure = 'auto', domain, partitioned = false } = options
   const lifetime = {
     get maxAge(): number | null {
-      return cookieMaxAge(session, options)
+      return cookieMaxAge(presentOf(session), options)
     },
     // Applications written for express-session also set `false`.
     set maxAge(maxAgeMs: number | null | undefined | false) {
-      setCookieMaxAge(session, maxAgeMs === undefined || maxAgeMs === false ? null : maxAgeMs, { options, sessions })
+      setCookieMaxAge(presentOf(session), maxAgeMs === undefined || maxAgeMs === false ? null : maxAgeMs, {
+        options,
+        sessions,
+      })
     },
     get expires(): Date | null {
       return lifetime.maxAge === null ? null : new Date(now() + lifetime.maxAge)

@@ -1,9 +1,10 @@
 import type { SendReceipt } from '../../../../channel/topic.js'
-import type { Session } from '../../../../sessions/session/session.js'
+import { type Session, sessionBehind } from '../../../../sessions/session/session.js'
 import type { SessionDelta } from '../../../../sessions/session/session-delta.js'
 import { ignorable } from '../../../../sessions/session/temporary.js'
 import type { LoginOptions } from '../../../../sessions/users/users.js'
 import type { OwnCookie } from './own-cookie.js'
+import { continueAs, presentOf } from './present-view.js'
 import { callBack, type SessionCallback } from './session-callbacks.js'
 
 /** What `regenerate` keeps. */
@@ -18,8 +19,9 @@ export interface RegenerateOptions {
 /** Options of {@link RequestSessionMethods.login}. */
 export interface RequestLoginOptions extends LoginOptions {
   /**
-   * A list: the user gets a new session with only these attributes, and the default lifetime. `false` is an empty list. `true`: the
-   * session stays. Default: it stays, with a warning if its attributes belonged to another user.
+   * A list: the user gets a new session with only these attributes, and the default lifetime. The object on which you have called
+   * `login` is then that session. `false` is an empty list. `true`: the session stays.
+   * Default: it stays, with a warning if its attributes belonged to another user.
    */
   readonly keep?: RegenerateOptions['keep']
 }
@@ -286,10 +288,15 @@ class FacadeTraps implements ProxyHandler<Session> {
     this.#owner = owner
   }
 
-  get(target: Session, name: string | symbol, facade: unknown): unknown {
+  get(view: Session, name: string | symbol, facade: unknown): unknown {
+    const target = presentOf(view)
     if (isReplaced(target) && typeof name === 'string') {
       if (name === 'set' || name === 'login') {
-        return (...args: unknown[]) => Reflect.apply(this.#next()[name], undefined, args)
+        return (...args: unknown[]) => {
+          const next = this.#next()
+          if (name === 'login') continueAs(target, sessionBehind(next))
+          return Reflect.apply(next[name], undefined, args)
+        }
       }
       const next = this.#owner.successor(false)
       if (name in EMPTY || (isFree(name) && !YIELDING.has(name))) return (next ?? EMPTY)[name]
@@ -298,12 +305,21 @@ class FacadeTraps implements ProxyHandler<Session> {
     const isAttribute = isFree(name) && (!YIELDING.has(name) || target.pendingDelta.has(name))
     if (isAttribute) return this.#attributes(target).get(name)
     const method = METHODS[name as string]
-    if (method !== undefined) return method(this.#owner, target, facade as RequestSession)
-    const value: unknown = Reflect.get(target, name, target)
-    return typeof value === 'function' && name !== 'constructor' ? value.bind(target) : value
+    const value: unknown = method
+      ? method(this.#owner, target, facade as RequestSession)
+      : Reflect.get(target, name, target)
+    if (typeof value !== 'function' || name === 'constructor') return value
+    // The application may take a method before a login, and call it afterwards.
+    return (...args: unknown[]) =>
+      Reflect.apply(
+        presentOf(target) === target ? value : (this.get(target, name, facade) as typeof value),
+        target,
+        args,
+      )
   }
 
-  set(target: Session, name: string | symbol, value: unknown): boolean {
+  set(view: Session, name: string | symbol, value: unknown): boolean {
+    const target = presentOf(view)
     if (!isFree(name)) {
       if (typeof name === 'string' && !ASSIGNABLE.has(name)) throw ownName(name)
       return Reflect.set(target, name, value, target)
@@ -343,7 +359,8 @@ class FacadeTraps implements ProxyHandler<Session> {
   }
 
   /** After `regenerate` with a callback, Passport copies attributes from the old session. */
-  #attributes(session: Session): Attributes {
+  #attributes(view: Session): Attributes {
+    const session = presentOf(view)
     if (isReplaced(session)) return this.#owner.successor(false) ?? (EMPTY as Attributes)
     return session.isInvalidated ? session.pendingDelta : session
   }

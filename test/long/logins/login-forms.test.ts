@@ -1,0 +1,314 @@
+import { promisify } from 'node:util'
+import test from 'ava'
+import type { RequestSession } from '../../../lib/web/http/index.js'
+import { AccountSite, type Handler } from '../../conformance/account-site.js'
+import { acrossSetUps } from '../../conformance/across-set-ups.js'
+import { Browser, secret } from '../../conformance/adapter-suite.js'
+import { adapters } from '../../conformance/adapters.js'
+import { mounts as allMounts } from '../../conformance/mounts.js'
+import { EMBEDDED, EXTERNAL, type Group, TOMCAT } from '../../conformance/set-ups.js'
+
+type Jar = Map<string, string>
+
+const DAY_MS = 86_400_000
+const LIST = { keep: ['cart'] }
+const SET_UPS = [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTERNAL]
+const show: Handler = session => [session().principal, session().names().sort().join()]
+const countOf = async (group: Group, user: string): Promise<number> =>
+  (await group.settled(group.web[0].users.listSessions(user))).sessions.length
+
+/** A browser with a cart, and with an attribute that no list names. */
+async function visitor(site: AccountSite, user?: string): Promise<Jar> {
+  const jar: Jar = new Map()
+  await site.visit(jar, async session => {
+    if (user !== undefined) await session().login(user)
+    Object.assign(session(), { cart: 'tea', unlisted: true })
+  })
+  return jar
+}
+
+acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
+  let ids = 0
+  const mounts =
+    setUp === TOMCAT
+      ? ([['middleware', { routing: 'tomcat' }]] as const)
+      : ([
+          ['middleware', {}],
+          ['drop-in', { signOn: true }],
+          ['drop-in', { prefix: 'shop:', genid: () => `own-${++ids}` }],
+        ] as const)
+  for (const [mount, options] of mounts) {
+    const title = `${setUp.name}, ${mount} ${JSON.stringify(options)}`
+
+    test(`${title}: a double click keeps the list and leaves one session, whichever response the browser gets`, async t => {
+      const group = await setUp.start(t)
+      const site = new AccountSite(group, mount, options)
+      const rows = [{}, { maxSessions: 2 }, { maxSessions: 2, whenFull: 'refuse' } as const].flatMap(limit =>
+        [0, 0.5, 1, 2, 4, 30, 300].flatMap(gapMs => [0, 1].map(at => ({ limit, gapMs, at }))),
+      )
+      const clicked = []
+      for (const [n, { limit, gapMs, at }] of rows.entries()) {
+        const user = JSON.stringify(rows[n])
+        const [ofPhone, jar] = [await visitor(site, user), await visitor(site, [undefined, user, 'eve'][n % 3])]
+        const click =
+          (ms: number): Handler =>
+          async session => {
+            await group.sleep(20 + ms)
+            await session().login(user, { ...LIST, ...limit })
+            session().isWelcome = true
+          }
+        const jars = [new Map(jar), new Map(jar)] as const
+        const clicks = Promise.all([site.send(jars[0], click(0), 0), site.send(jars[1], click(gapMs), at)])
+        await t.notThrowsAsync(group.settled(clicks), user)
+        clicked.push({ user, jars, ofPhone })
+      }
+      await group.elapse(1_500)
+      for (const { user, jars, ofPhone } of clicked) {
+        for (const jar of jars) t.deepEqual(await site.visit(jar, show), [user, 'cart,isWelcome'])
+        t.deepEqual([await site.usersOf(ofPhone), await countOf(group, user)], [[user], 2], user)
+      }
+    })
+
+    test(`${title}: only an overlapping login of the same user, with the same options, shares the new session`, async t => {
+      const group = await setUp.start(t)
+      const site = new AccountSite(group, mount, options)
+      for (const [user, more, arrivesMs, expected] of [
+        ['ann', {}, 0, 'cart,secret'],
+        ['eve', {}, 0, 'cart'],
+        ['ann', { roles: ['guest'] }, 0, 'cart'],
+        ['ann', { keep: [] }, 0, ''],
+        ['ann', {}, 200, 'cart'],
+        ['eve', {}, 200, ''],
+        ['ann', {}, 11_000, ''],
+      ] as const) {
+        const jar = await visitor(site)
+        const other = new Map(jar)
+        const first = site.send(jar, async session => {
+          await group.sleep(20)
+          await session().login('ann', LIST)
+          session().secret = true
+        })
+        await group.elapse(arrivesMs)
+        await site.visit(other, session => group.sleep(100).then(() => session().login(user, { ...LIST, ...more })))
+        await group.settled(first)
+        t.deepEqual(await site.visit(other, show), [user, expected], JSON.stringify([more, arrivesMs]))
+        t.deepEqual(await site.visit(jar, show), ['ann', 'cart,secret'])
+      }
+    })
+
+    test(`${title}: a parallel request or a socket of the earlier session cannot reach the login`, async t => {
+      const group = await setUp.start(t)
+      const site = new AccountSite(group, mount, options)
+      for (const ms of [18, 20, 21, 22, 25, 100]) {
+        const jar = await visitor(site, 'eve')
+        const [ofSocket, signal] = await site.visit(jar, session => [session(), session().signal] as const)
+        const write = site.send(new Map(jar), session => group.sleep(ms).then(() => (session().isAdmin = true)))
+        await site.visit(jar, session => group.sleep(20).then(() => session().login('ann', LIST)))
+        await group.settled(Promise.allSettled([write, Object.assign(ofSocket, { isLate: true }).save()]))
+        await group.elapse(2_000)
+        t.deepEqual([await site.visit(jar, show), signal.aborted, ofSocket.principal], [['ann', 'cart'], true, 'eve'])
+      }
+    })
+
+    test(`${title}: a socket cannot undo the logout of a session that has just timed out`, async t => {
+      const sessions = { maxInactiveInterval: 8 }
+      const group = await setUp.start(t, { sessions, replication: { expirySlackMs: 20_000 } })
+      const site = new AccountSite(group, mount, options)
+      const ends: Handler[] = [
+        session => session().logout(),
+        (_, { session }) => promisify(session.destroy).call(session),
+        (_, req) => promisify<void>(req.logout).call(req),
+        session => session().login('bob', LIST),
+      ]
+      const open = []
+      for (const end of ends) {
+        for (const at of [0, 1]) {
+          const jar = await visitor(site, 'ann')
+          open.push({
+            end,
+            at,
+            jar,
+            socket: await group.settled(site.send(jar, session => [session(), session().signal] as const, 0)),
+          })
+        }
+      }
+      await group.elapse(10_000)
+      for (const { end, at, jar, socket } of open) {
+        await group.settled(site.send(new Map(jar), end, at))
+        socket[0].touch()
+      }
+      await group.elapse(2_000)
+      for (const { end, jar } of open) t.deepEqual(await site.usersOf(jar), [undefined], String(end))
+    })
+
+    test(`${title}: Passport's logout with a replaced id ends the session, although it saves an empty one first`, async t => {
+      const group = await setUp.start(t)
+      const site = new AccountSite(group, mount, { ...options, signOn: false })
+      const jar = await visitor(site, 'ann')
+      const ofThief = new Map(jar)
+      await site.visit(ofThief, session => session().changeId())
+      await group.elapse(11_000)
+      await site.visit(jar, (_, req) => promisify<void>(req.logout).call(req))
+      await group.elapse(50)
+      t.deepEqual(await site.usersOf(ofThief), [undefined])
+    })
+
+    // In these, an isolated member stores the login itself, or queues it. `test/redis` has a Redis that refuses it.
+    if (['tomcat', 'backup', 'redis'].includes(setUp.kind)) continue
+    test(`${title}: a login that is not stored leaves the earlier session as it was`, async t => {
+      const group = await setUp.start(t, setUp.kind === 'delta' ? { sessions: { quorum: 2 } } : {})
+      const site = new AccountSite(group, mount, options)
+      for (const former of [undefined, 'ann', 'eve']) {
+        const jar = await visitor(site, former)
+        let seen: unknown
+        const login: Handler = async (session, req) => {
+          group.isolate(group.web[0])
+          await t.throwsAsync(session().login('ann', LIST), { code: 'SESSION_UNAVAILABLE' })
+          seen = show(session, req)
+          group.heal()
+        }
+        await t.throwsAsync(group.settled(site.send(jar, login, 0)), { message: 'Status 503' })
+        await group.elapse(15_000)
+        const before = [former, 'cart,unlisted']
+        t.deepEqual([seen, await site.visit(jar, show)], [before, before])
+      }
+    })
+  }
+})
+
+for (const mount of ['middleware', 'drop-in'] as const) {
+  for (const form of [{ keep: true }, LIST]) {
+    const title = `${mount}, login with ${JSON.stringify(form)}`
+
+    test(`${title}: the object on which it was called is the new session`, async t => {
+      const group = await SET_UPS[0]!.start(t)
+      const site = new AccountSite(group, mount)
+      const steps: [(held: RequestSession) => unknown, string | undefined, number][] = [
+        [held => (held.cookie.maxAge = DAY_MS), 'ann', 86_400],
+        [held => (held.maxInactiveInterval = 77), 'ann', 77],
+        [held => (held.principal = 'bob'), 'bob', 1_800],
+        [held => group.web[0].users.endAll('ann', { except: held }), 'ann', 1_800],
+        [held => held.changeId(), 'ann', 1_800],
+        [held => held.reload(), 'ann', 1_800],
+        [held => held.login('bob', form).then(() => (held.cookie.maxAge = DAY_MS)), 'bob', 86_400],
+        ...['destroy', 'invalidate', 'logout', 'regenerate'].map((name): (typeof steps)[number] => [
+          held => held[name](),
+          undefined,
+          1_800,
+        ]),
+      ]
+      const factsOf = (one: RequestSession): unknown[] =>
+        ['id', 'isNew', 'isValid', 'isInvalidated', 'isRenamed', 'createdAt', 'writeToken', 'signal'].map(
+          name => one[name],
+        )
+      for (const [step, ...expected] of steps) {
+        for (const logsOutFirst of [false, true]) {
+          const jar = await visitor(site, 'eve')
+          await site.visit(jar, async session => {
+            const held = session()
+            if (logsOutFirst) await held.logout()
+            await held.login('ann', form)
+            t.deepEqual([factsOf(held), held.signal.aborted], [factsOf(session()), false])
+            await step(held)
+          })
+          t.deepEqual(
+            await site.visit(jar, session => [session().principal, session().maxInactiveInterval]),
+            expected,
+            String(step),
+          )
+        }
+      }
+    })
+
+    test(`${title}: a lower maxLifetime applies when the lifetime starts again, and running deadlines stay`, async t => {
+      const group = await SET_UPS[0]!.start(t)
+      for (const more of mount === 'drop-in' ? [{}, { prefix: 'shop:' }] : [{}]) {
+        const siteWith = (maxLifetime: number) => new AccountSite(group, mount, { ...more, maxLifetime })
+        for (const [before, after, restarted] of [
+          [900, 60, 60],
+          [60, 900, 60],
+          [0, 60, 60],
+          [60, 0, 60],
+        ] as const) {
+          const secondsAfter = async (user: string | undefined, handler: Handler): Promise<number> => {
+            const jar = await visitor(siteWith(before), user)
+            await siteWith(after).visit(jar, handler)
+            return await siteWith(after).visit(jar, session => Math.round((session().endsInMs ?? 0) / 1_000))
+          }
+          t.is(await secondsAfter(undefined, session => session().login('ann', form)), restarted)
+          t.is(await secondsAfter(undefined, session => void session().regenerate(LIST)), restarted)
+          if (before === 0) continue
+          t.is(await secondsAfter('eve', session => session().login('ann', form)), form === LIST ? restarted : before)
+          t.is(await secondsAfter('eve', session => session().changeId()), before)
+        }
+      }
+    })
+  }
+}
+
+test('drop-in: an earlier req.session keeps its values after a login, and its changes reach the new session', async t => {
+  const site = new AccountSite(await SET_UPS[0]!.start(t), 'drop-in')
+  const jar = await visitor(site)
+  await site.visit(jar, async (session, req) => {
+    const held: typeof req.session & { cart?: unknown; unlisted?: boolean } = req.session
+    await session().login('ann', LIST)
+    t.true(held.unlisted)
+    Object.assign(held, { needsCode: true }).cookie.maxAge = DAY_MS
+    delete held.cart
+    await promisify(held.save).call(held)
+  })
+  t.deepEqual(await site.visit(jar, show), ['ann', 'needsCode'])
+  t.is(await site.visit(jar, session => session().maxInactiveInterval), 86_400)
+  await site.visit(jar, (session, { session: held }) =>
+    session()
+      .login('bob', LIST)
+      .then(() => promisify(held.destroy).call(held)),
+  )
+  t.deepEqual(await site.usersOf(jar), [undefined])
+  await site.visit(jar, async (_, { session: held }) => {
+    await promisify(held.regenerate).call(held)
+    Object.assign(held, { isLost: true })
+  })
+  t.deepEqual(await site.visit(jar, show), [undefined, ''], 'regenerate behaves as in express-session')
+})
+
+for (const adapter of adapters) {
+  test(`${adapter.name}: a double click keeps the list and remembers the user, although the session is loaded late`, async t => {
+    const group = await SET_UPS[0]!.start(t, { users: { maxSessions: 1, whenFull: 'refuse' } })
+    const checks: (() => void)[] = []
+    const serve = (cluster: Group['web'][0]): Promise<number> =>
+      adapter.serve(t, { cluster, secret }, async visit => {
+        if (visit.url === '/login') await new Promise<void>(done => checks.push(done) === 2 && checks[0]?.())
+        const { session } = visit
+        if (visit.url === '/cart') session.cart = 'tea'
+        if (visit.url === '/login') await session.login('ann', LIST).then(() => (session.cookie.maxAge = DAY_MS))
+        return [session.principal, session.cart, session.maxInactiveInterval].join()
+      })
+    const ports = [await serve(group.web[0]), await serve(group.web[1])] as const
+    const first = new Browser(ports[0])
+    await group.settled(first.get('/cart'))
+    const browsers = [first, new Browser(ports[1], first.cookies)]
+    const clicks = browsers.map(browser => browser.get('/login').then(() => checks[1]?.()))
+    await group.settled(Promise.all(clicks))
+    for (const browser of browsers) t.is((await group.settled(browser.get('/'))).text, 'ann,tea,86400')
+    t.is(await countOf(group, 'ann'), 1)
+  })
+}
+
+for (const mount of allMounts.filter(({ hasStore }) => hasStore)) {
+  test(`${mount.name}: a touch extends a session that has just timed out, but not after a logout`, async t => {
+    const group = await SET_UPS[0]!.start(t, { replication: { expirySlackMs: 20_000 } })
+    const [cluster] = group.web
+    const port = await mount.serve(t, { cluster })
+    for (const path of ['/end', '/']) {
+      const browser = new Browser(port)
+      await group.settled(browser.get('/?cart=1'))
+      const view = [...cluster.sessions].find(one => one.has('cart'))!
+      await group.settled(cluster.sessions.commit(Object.assign(view, { maxInactiveInterval: 8 })))
+      await group.elapse(10_000)
+      await group.settled(browser.get(path))
+      view.touch()
+      t.is(cluster.sessions.find(view.id) === undefined, path === '/end', path)
+    }
+  })
+}
