@@ -69,6 +69,8 @@ export function localLogins(deps: StrategyDeps): LoginStrategy {
       if (maxSessions > 0 && whenFull === 'refuse' && records.logins(principal).filter(isOther).length >= maxSessions) {
         throw new LoginRefusedError(maxSessions)
       }
+      // A member that had the new session before its notice would count it against the other request of a double click.
+      replaces?.announce()
       // Every member enforces the limit from the stored sessions, so one that would count must end together with the write.
       const endsAtOnce = !deps.needsQuorum || (maxSessions > 0 && records.sessions.keys(principal).some(isReplaced))
       const terms = replaces && endsAtOnce ? { ...options, replaces: { ...replaces, written: replaces.end } } : options

@@ -31,6 +31,8 @@ export interface LoginWriteOptions extends Omit<CommitOptions, 'storeEmpty'> {
 export interface ReplacedSession {
   /** Whether a session is that one, or was begun by the other request of a double click. Neither counts towards the limit. */
   includes(session: { readonly key: RecordKey; readonly id?: string | undefined }): boolean
+  /** Tells the other members of the login now. Otherwise that follows the write. */
+  announce(): void
   /** Called when the login is written. It can still be lost or refused. */
   written(): void
   /** Ends the session now. Otherwise the caller does that when the login has succeeded. */

@@ -47,6 +47,8 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
         [0, 0.5, 1, 2, 4, 30, 300].flatMap(gapMs => [0, 1].map(at => ({ limit, gapMs, at }))),
       )
       const clicked = []
+      const ended = new Set<string>()
+      for (const { users } of group.all) users.on('ended', ({ principal }) => ended.add(principal))
       for (const [n, { limit, gapMs, at }] of rows.entries()) {
         const user = JSON.stringify(rows[n])
         const [ofPhone, jar] = [await visitor(site, user), await visitor(site, [undefined, user, 'eve'][n % 3])]
@@ -60,6 +62,7 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
         const jars = [new Map(jar), new Map(jar)] as const
         const clicks = Promise.all([site.send(jars[0], click(0), 0), site.send(jars[1], click(gapMs), at)])
         await t.notThrowsAsync(group.settled(clicks), user)
+        if (n % 3 !== 1) t.false(ended.has(user), `no logout is reported: ${user}`)
         clicked.push({ user, jars, ofPhone })
       }
       await group.elapse(1_500)
@@ -95,6 +98,64 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
         t.deepEqual(await site.visit(jar, show), ['ann', 'cart,secret'])
       }
     })
+
+    test(`${title}: a slow login takes nothing from a destroyed session, or from an older login`, async t => {
+      const group = await setUp.start(t)
+      const site = new AccountSite(group, mount, options)
+      for (const [meanwhile, expected] of [
+        [session => session().destroy(), ''],
+        [
+          session =>
+            session()
+              .login('ann', LIST)
+              .then(() => (session().secret = true)),
+          'cart',
+        ],
+      ] as [Handler, string][]) {
+        const jar = await visitor(site)
+        const slow = site.send(jar, session => group.sleep(6_000).then(() => session().login('ann', LIST)))
+        await group.elapse(20)
+        await group.settled(Promise.all([slow, site.send(new Map(jar), meanwhile)]))
+        t.deepEqual(await site.visit(jar, show), ['ann', expected])
+      }
+    })
+
+    test(`${title}: the list has what a parallel request has stored during the password check`, async t => {
+      const group = await setUp.start(t)
+      const site = new AccountSite(group, mount, options)
+      const jar = await visitor(site)
+      const login = site.send(jar, session => group.sleep(100).then(() => session().login('ann', LIST)), 0)
+      await group.settled(
+        Promise.all([login, site.send(jar, session => group.sleep(20).then(() => (session().cart = 'milk')), 0)]),
+      )
+      t.is(await site.visit(jar, session => session().cart), 'milk')
+    })
+
+    if (mount === 'middleware' && setUp !== TOMCAT) {
+      test(`${title}: a double click survives a later changeId, and headers that do not wait for the login`, async t => {
+        const group = await setUp.start(t)
+        const site = new AccountSite(group, mount, options)
+        const logins: Handler[] = [
+          session =>
+            session()
+              .login('ann', LIST)
+              .then(() => group.sleep(20))
+              .then(() => session().changeId()),
+          (session, { res }) => Promise.all([session().login('ann', LIST), res?.writeHead(200)]),
+        ]
+        // With a cache, a login first reloads a session that has ended, so it cannot be in headers that are sent at once.
+        for (const login of setUp.kind === 'delta' ? logins : logins.slice(0, 1)) {
+          for (const gapMs of [0, 1, 10]) {
+            const jar = await visitor(site)
+            const click = (own: Jar, ms: number) =>
+              site.send(own, (...all) => group.sleep(ms).then(() => login(...all)))
+            const other = new Map(jar)
+            await group.settled(Promise.all([click(other, 20), click(jar, 20 + gapMs)]))
+            t.deepEqual(await site.usersOf(jar, other), ['ann'], `${gapMs} ms: ${login}`)
+          }
+        }
+      })
+    }
 
     test(`${title}: a parallel request or a socket of the earlier session cannot reach the login`, async t => {
       const group = await setUp.start(t)
@@ -254,10 +315,12 @@ test('drop-in: an earlier req.session keeps its values after a login, and its ch
     await session().login('ann', LIST)
     t.true(held.unlisted)
     Object.assign(held, { needsCode: true }).cookie.maxAge = DAY_MS
+    Object.assign(req.session, { unlisted: held.unlisted })
+    delete held.unlisted
     delete held.cart
     await promisify(held.save).call(held)
   })
-  t.deepEqual(await site.visit(jar, show), ['ann', 'needsCode'])
+  t.deepEqual(await site.visit(jar, show), ['ann', 'needsCode,unlisted'])
   t.is(await site.visit(jar, session => session().maxInactiveInterval), 86_400)
   await site.visit(jar, (session, { session: held }) =>
     session()

@@ -3,6 +3,8 @@ import { digestOf, type HistoryTable, IN_FLIGHT_MS } from './history-table.js'
 import type { Notices } from './notices.js'
 
 const LOGINS_MAX = 8
+/** The two logins of a double click are closer than this. An older session may have gained privileges, as by a second factor. */
+const APART_MAX_MS = 5_000
 /** An earlier login was announced before this one was written, so a short wait is enough to hear of it. */
 const WAIT_MS = 20
 
@@ -26,6 +28,7 @@ export class RepeatedLogins {
   readonly #formerId: string
   readonly #call: string
   readonly #arrivedMs: number
+  readonly #calledMs: number
   #ownId: string | undefined
 
   /** `call`: the arguments that must be equal. `arrivedMs`: when the request has arrived, on the clock of the history. */
@@ -34,23 +37,31 @@ export class RepeatedLogins {
     this.#call = digestOf(JSON.stringify(call))
     this.#formerId = digestOf(sentId)
     this.#arrivedMs = arrivedMs
+    this.#calledMs = history.table.now()
+  }
+
+  /** Whether any login has replaced the client's session, whatever its user and options. */
+  get isReplaced(): boolean {
+    return this.#history.table.get(this.#formerId)?.newSessions !== undefined
   }
 
   /** Those that were made while the request ran. All members put them in the same order, the earliest first. */
   get overlapping(): AnnouncedLogin[] {
+    const sinceMs = Math.max(this.#arrivedMs, this.#calledMs - APART_MAX_MS)
     return this.#all
-      .filter(({ id, heardMs }) => heardMs > this.#arrivedMs || id === this.#ownId)
+      .filter(({ id, heardMs }) => heardMs > sinceMs || id === this.#ownId)
       .sort((a, b) => a.atMs - b.atMs || (a.id < b.id ? -1 : 1))
   }
 
-  /** The last one, if its response may still have been on its way when the client sent this request. */
+  /** The last other one, if its response may still have been on its way when the client sent this request. */
   get recent(): AnnouncedLogin | undefined {
-    return this.#all.findLast(({ heardMs }) => heardMs > this.#arrivedMs - IN_FLIGHT_MS)
+    return this.#all.findLast(({ id, heardMs }) => heardMs > this.#calledMs - IN_FLIGHT_MS && id !== this.#ownId)
   }
 
   /** Tells all members of the request's own login. Afterwards, {@link overlapping} has those that were made at the same time. */
   announce({ id, writeToken = '' }: Session, clusterMs: number): Promise<void> | undefined {
     const { notices } = this.#history
+    if (id === this.#ownId) return undefined
     this.#ownId = id
     notices.tell('loggedInAnew', this.#formerId, this.#call, id, writeToken, String(clusterMs))
     return notices.sendWithin(WAIT_MS)

@@ -83,6 +83,8 @@ export class SessionHandle implements ProxyHandler<object> {
   readonly object: object
   /** Undefined until somebody asks for the cookie. */
   usedCookie: Cookie | undefined
+  /** The names that were assigned to a new session itself. To move an attribute, applications then delete it from the earlier object. */
+  #assigned: Set<string | symbol> | undefined
 
   constructor(owner: SessionOwner, session: Session) {
     this.owner = owner
@@ -107,7 +109,8 @@ export class SessionHandle implements ProxyHandler<object> {
     if (name === 'id' || name === 'req') return false
     if (name === '__proto__') return true
     const next = this.#afterLogin
-    if (next !== undefined) Reflect.set(next.object, name, value)
+    if (next !== undefined && Reflect.set(next.object, name, value)) next.#assigned?.delete(name)
+    else if (this.session.isNew) (this.#assigned ??= new Set()).add(name)
     if (name === 'cookie') {
       this.usedCookie = this.owner.makeCookie(this.session, Object(value))
       return true
@@ -130,7 +133,7 @@ export class SessionHandle implements ProxyHandler<object> {
 
   deleteProperty(target: object, name: string | symbol): boolean {
     const next = this.#afterLogin
-    if (next !== undefined) Reflect.deleteProperty(next.object, name)
+    if (next !== undefined && next.#assigned?.has(name) !== true) Reflect.deleteProperty(next.object, name)
     if (isData(target, name)) this.#attributes.delete(name)
     return Reflect.deleteProperty(target, name)
   }

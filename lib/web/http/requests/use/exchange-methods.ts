@@ -24,9 +24,10 @@ import { principalIn } from '../commit/derived-logins.js'
 import { findTimedOut } from '../http-sessions.js'
 import { SessionExchange, tooLate } from '../session-exchange.js'
 import type { HostUsers } from '../session-host.js'
+import { attributesOf } from './kept-attributes.js'
 import { type OwnCookie, ownCookie } from './own-cookie.js'
 import { continueAs } from './present-view.js'
-import { attributesOf, ReplacingLogin } from './replacing-login.js'
+import { ReplacingLogin } from './replacing-login.js'
 import {
   type FacadeOwner,
   facadeOf,
@@ -44,6 +45,8 @@ const INHERITED =
 export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implements FacadeOwner {
   #facade: RequestSession | undefined
   #isDestroyed = false
+  /** Those of the request's last successful login. */
+  #loginTerms: LoginTerms | undefined
 
   /** The session as the application sees it; loads it. Undefined after {@link destroy}, although the type does not say so. */
   get facade(): RequestSession {
@@ -199,6 +202,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const succeeded = (): void => {
       this.signOn?.loggedIn(principal)
       this.cookies.isRenewed = true
+      this.#loginTerms = terms
       if (inherits) warn('TRIBELINE_INHERITED_ATTRIBUTES', INHERITED)
     }
     const keepsDeadline = names === undefined && former !== undefined
@@ -242,6 +246,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
       users: this.#users(),
       repeats: history && id ? new RepeatedLogins(history, id, call, cookies.client.sinceMs) : undefined,
       isThere: session => this.#isThere(session),
+      maySwitch: () => this.stage === 'open' && !this.areHeadersSent,
       create: attributes => {
         const session = this.#successorOf(old, attributes, terms.keepsDeadline === true ? 'continued' : 'renewed')
         this.beforeLogin(session, names === undefined)
@@ -335,8 +340,12 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     if (!this.cookies.isRenewed) this.cookies.hasKeptNothing = session.key === undefined
     this.cookies.renew(session)
     if (!this.gate.sessions.isOvertaken(session)) return this.rename(session)
+    const { principal } = session
+    // The other request of a double click has changed the id of their shared session, so this one logs into a copy.
+    if (principal !== undefined && this.#loginTerms !== undefined)
+      return this.writes.run(() => this.#users().login(this.#branch(session), principal, this.#loginTerms))
     // A copy of a login would escape a logout. Without a login, this request may be about to put a user into the session.
-    if (session.principal === undefined) this.#branch(session)
+    if (principal === undefined) this.#branch(session)
     else this.cookies.giveUp(session)
     return undefined
   }

@@ -1,17 +1,18 @@
 import { SendError } from '../../../../channel/send-error.js'
 import type { SendReceipt } from '../../../../channel/topic.js'
+import { sendEarly } from '../../../../channel/transport/batched-run.js'
 import { markEnd } from '../../../../sessions/session/end-kind.js'
 import type { AnnouncedLogin, RepeatedLogins } from '../../../../sessions/session/ids/repeated-logins.js'
 import type { Session } from '../../../../sessions/session/session.js'
-import { sameBytes } from '../../../../sessions/session/session-delta.js'
 import type { ViewOptions } from '../../../../sessions/session/session-manager.js'
 import { type LoginTerms, type ReplacedSession, signOnOf } from '../../../../sessions/users/login-writer.js'
 import { SIGN_ON } from '../../../../sessions/users/user-records.js'
 import { principalIn } from '../commit/derived-logins.js'
 import type { HttpSessions } from '../http-sessions.js'
 import type { HostUsers } from '../session-host.js'
+import { type Attributes, attributesOf, hasChanged, latestOf } from './kept-attributes.js'
+import { presentOf } from './present-view.js'
 
-type Attributes = readonly (readonly [string, unknown])[]
 type Receipt = Promise<SendReceipt>
 
 /** One call of `login`, and what it needs from its request. */
@@ -28,6 +29,8 @@ interface LoginCall {
   readonly repeats: RepeatedLogins | undefined
   /** Whether a session has not ended, as far as this member knows. */
   isThere(session: Session): boolean
+  /** Whether the response can still get another cookie. */
+  maySwitch(): boolean
   create(attributes: Attributes): Session
   /** Gives the application another session, and returns a function that undoes this. */
   switchTo(session: Session, from: Session): () => void
@@ -49,38 +52,41 @@ export class ReplacingLogin {
     this.#call = call
   }
 
-  /** Writes at once unless another session must be loaded, because applications do not always await `login`. */
-  run(): Receipt {
-    const { old, names, repeats } = this.#call
-    const first = repeats?.overlapping[0]
-    if (first !== undefined)
-      return this.#withSessionOf(first, found => (found ? this.#join(found, old, this.#keptOf(old)) : this.#begin(old)))
-    // A later request does not share that session, which may have passed a second factor by now. It only takes the listed attributes.
-    const recent = old.key === undefined && names?.length ? repeats?.recent : undefined
-    return recent === undefined
-      ? this.#begin(old)
-      : this.#withSessionOf(recent, found => this.#begin(found ?? old, old))
-  }
-
-  #keptOf(session: Session): Attributes {
-    const { names, isThere } = this.#call
-    // A guest cannot log out. So a parallel login has ended that session, even if this member has not heard of the login.
-    const isOfGuest = names !== undefined && !session.isInvalidated && principalIn(session) === undefined
-    return isThere(session) || (isOfGuest && session.endsInMs !== 0) ? attributesOf(session, names) : []
-  }
-
-  async #begin(...sources: Session[]): Receipt {
-    const { old, principal, repeats, terms, create, isThere } = this.#call
-    const own = create(sources.flatMap(source => this.#keptOf(source)))
+  /** Writes at once, because applications do not always await `login`. */
+  async run(): Receipt {
+    const { old, principal, repeats, create, isThere } = this.#call
+    const first = this.#find(repeats?.overlapping[0])
+    if (first !== undefined) return await this.#join(first, old, this.#kept)
+    const own = create(this.#kept)
     if (isThere(old) && principalIn(old) === principal) own.setReserved(SIGN_ON, old.reserved(SIGN_ON))
     const receipt = await this.#logIn(own, old)
+    // If this fails, both sessions stay valid.
+    return (repeats && (await this.#followEarlier(own, repeats).catch(() => undefined))) ?? receipt
+  }
+
+  get #kept(): Attributes {
+    const { old, names, sessions, view, repeats, isThere } = this.#call
+    if (isThere(old)) return latestOf(old, sessions.find(old.id, view), names)
+    // A parallel login has replaced a guest's session. Standalone servers that share a database cannot tell why it has ended.
+    const isReplaced =
+      repeats?.isReplaced === true || (sessions.history.isStandalone === true && !sessions.hasAllLocally)
+    const isOfGuest = names !== undefined && !old.isInvalidated && principalIn(old) === undefined
+    return isOfGuest && isReplaced ? attributesOf(old, names) : []
+  }
+
+  /** Moves on to the session of an earlier login that this member had not heard of, or had to load. */
+  async #followEarlier(own: Session, repeats: RepeatedLogins): Promise<SendReceipt | undefined> {
+    const { old, names, terms, maySwitch } = this.#call
     if (terms.ack !== 'none') await this.#announced
-    const first = repeats?.overlapping[0]
-    if (first === undefined || first.id === own.id) return receipt
-    // Another member has made the same login before it heard of this one. If the move fails, both sessions stay valid.
-    return await this.#withSessionOf(first, async found =>
-      found && own.isValid ? await this.#join(found, own, attributesOf(own)) : receipt,
-    ).catch(() => receipt)
+    const [first] = repeats.overlapping
+    if (first !== undefined && first.id !== own.id) {
+      const found = await this.#load(first)
+      return found && own.isValid && maySwitch() ? await this.#join(found, own, attributesOf(own)) : undefined
+    }
+    // A request that arrives after that login does not share its session. It only takes the listed attributes.
+    const found = old.key === undefined && names?.length ? await this.#load(repeats.recent) : undefined
+    for (const [name, value] of found ? attributesOf(found, names) : []) if (!own.has(name)) own.set(name, value)
+    return undefined
   }
 
   #join(session: Session, from: Session, attributes: Attributes): Receipt {
@@ -88,15 +94,18 @@ export class ReplacingLogin {
     return this.#logIn(session, from)
   }
 
-  /** Calls `use` with the session of another request's login, or with undefined if that has ended or cannot be loaded. */
-  #withSessionOf({ id, token }: AnnouncedLogin, use: (found: Session | undefined) => Receipt): Receipt {
+  async #load(login: AnnouncedLogin | undefined): Promise<Session | undefined> {
+    const { sessions } = this.#call
+    if (login !== undefined)
+      await (sessions.hasAllLocally ? sessions.whenCaughtUp(login.token) : sessions.load(login.id, [login.token]))
+    return this.#find(login)
+  }
+
+  /** The session of another request's login, unless it has ended or has another id or user by now. */
+  #find(login: AnnouncedLogin | undefined): Session | undefined {
     const { sessions, view, principal, isThere } = this.#call
-    const find = (): Receipt => {
-      const found = sessions.find(id, view)
-      return use(found?.principal === principal && isThere(found) && !sessions.isOutdated(found) ? found : undefined)
-    }
-    const loading = sessions.hasAllLocally ? sessions.whenCaughtUp(token) : sessions.load(id, [token])
-    return loading === undefined ? find() : loading.then(find, () => use(undefined))
+    const found = login && sessions.find(login.id, view)
+    return found?.principal === principal && isThere(found) && !sessions.isOutdated(found) ? found : undefined
   }
 
   async #logIn(session: Session, from: Session): Receipt {
@@ -105,15 +114,23 @@ export class ReplacingLogin {
     let ended: { readonly receipt: Promise<unknown> | undefined } | undefined
     const replaces: ReplacedSession = {
       includes: ({ key, id }) =>
-        key !== session.key && (key === from.key || repeats?.overlapping.some(login => login.id === id) === true),
+        key !== session.key &&
+        (key === from.key ||
+          key === presentOf(session).key ||
+          repeats?.overlapping.some(login => login.id === id) === true),
+      announce: () => {
+        if (session.isNew && from.key !== undefined)
+          this.#announced ??= repeats?.announce(session, sessions.clusterMs())
+      },
       written: () => {
         if (switchBack !== undefined) return
         switchBack = switchTo(session, from)
-        if (session.isNew && from.key !== undefined) this.#announced = repeats?.announce(session, sessions.clusterMs())
+        replaces.announce()
+        if (this.#announced !== undefined) sendEarly()
       },
       end: () => {
         replaces.written()
-        ended ??= { receipt: this.#end(from, session) }
+        ended ??= { receipt: this.#end(from) }
       },
     }
     try {
@@ -133,25 +150,18 @@ export class ReplacingLogin {
   }
 
   /** Returns a promise if the session had a user, who must not be listed with it after the login. The response reports a failure. */
-  #end(old: Session, next: Session): Promise<unknown> | undefined {
+  #end(old: Session): Promise<unknown> | undefined {
     const hadUser = principalIn(old) !== undefined
     markEnd(old, 'replaced')
-    const keepsSignOn = signOnOf(old) !== undefined && signOnOf(old) === signOnOf(next)
+    if (old !== this.#call.old && old.isValid) {
+      // No client has had this duplicate. It loses its user first, so that no listener hears of a logout.
+      old.principal = undefined
+      this.#call.sessions.commit(old)
+    }
+    const keepsSignOn = signOnOf(old) !== undefined && principalIn(old) === this.#call.principal
     // Without a principal, the end is no logout, which would end the sign-on.
     if (keepsSignOn && !old.isInvalidated) old.principal = undefined
     const receipt = this.#call.end(old)?.catch(() => {})
     return hadUser ? receipt : undefined
   }
-}
-
-/** Those of the named attributes that a session has. */
-export function attributesOf(session: Session, names: readonly string[] = session.names()): Attributes {
-  return names.filter(name => session.has(name)).map(name => [name, session.get(name)])
-}
-
-/** Whether a request has changed an attribute. One that is not replicated counts as changed. */
-function hasChanged({ pendingDelta: delta }: Session, name: string): boolean {
-  const stored = delta.scope.stored(name) as string
-  const before = delta.base(stored)
-  return before === undefined || !sameBytes(before, delta.encoded(stored, delta.get(name)))
 }
