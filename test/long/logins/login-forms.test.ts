@@ -99,6 +99,15 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
       }
     })
 
+    test(`${title}: a late second click keeps the list, although the limit ends the first one's session`, async t => {
+      const group = await setUp.start(t, { users: { maxSessions: 1 } })
+      const site = new AccountSite(group, mount, options)
+      const jar = await visitor(site)
+      for (const own of [new Map(jar), jar])
+        await site.visit(own, session => session().login('ann', LIST)).then(() => group.elapse(200))
+      t.deepEqual([await site.visit(jar, show), await countOf(group, 'ann')], [['ann', 'cart'], 1])
+    })
+
     test(`${title}: a slow login takes nothing from a destroyed session, or from an older login`, async t => {
       const group = await setUp.start(t)
       const site = new AccountSite(group, mount, options)
@@ -317,6 +326,7 @@ test('drop-in: an earlier req.session keeps its values after a login, and its ch
     Object.assign(held, { needsCode: true }).cookie.maxAge = DAY_MS
     Object.assign(req.session, { unlisted: held.unlisted })
     delete held.unlisted
+    held.cart = 'milk'
     delete held.cart
     await promisify(held.save).call(held)
   })

@@ -83,7 +83,7 @@ export class SessionHandle implements ProxyHandler<object> {
   readonly object: object
   /** Undefined until somebody asks for the cookie. */
   usedCookie: Cookie | undefined
-  /** The names that were assigned to a new session itself. To move an attribute, applications then delete it from the earlier object. */
+  /** The names that were assigned after a login. Applications delete other ones to clean up, which must not reach the new session. */
   #assigned: Set<string | symbol> | undefined
 
   constructor(owner: SessionOwner, session: Session) {
@@ -109,8 +109,7 @@ export class SessionHandle implements ProxyHandler<object> {
     if (name === 'id' || name === 'req') return false
     if (name === '__proto__') return true
     const next = this.#afterLogin
-    if (next !== undefined && Reflect.set(next.object, name, value)) next.#assigned?.delete(name)
-    else if (this.session.isNew) (this.#assigned ??= new Set()).add(name)
+    if (next !== undefined && Reflect.set(next.object, name, value)) (this.#assigned ??= new Set()).add(name)
     if (name === 'cookie') {
       this.usedCookie = this.owner.makeCookie(this.session, Object(value))
       return true
@@ -133,7 +132,7 @@ export class SessionHandle implements ProxyHandler<object> {
 
   deleteProperty(target: object, name: string | symbol): boolean {
     const next = this.#afterLogin
-    if (next !== undefined && next.#assigned?.has(name) !== true) Reflect.deleteProperty(next.object, name)
+    if (next !== undefined && this.#assigned?.has(name) === true) Reflect.deleteProperty(next.object, name)
     if (isData(target, name)) this.#attributes.delete(name)
     return Reflect.deleteProperty(target, name)
   }
@@ -155,7 +154,7 @@ export class SessionHandle implements ProxyHandler<object> {
     return { value: this.get(target, name), writable: isOpen, enumerable: isOpen, configurable: true }
   }
 
-  /** The session that a login of this request has put in place of this one. It gets all changes and calls, but no reads. */
+  /** The session that a login of this request has put in place of this one. It gets assignments and calls, but no reads. */
   get #afterLogin(): SessionHandle | undefined {
     const present = presentOf(this.session)
     return present === this.session ? undefined : this.owner.handleOf(present)

@@ -54,19 +54,25 @@ export class ReplacingLogin {
 
   /** Writes at once, because applications do not always await `login`. */
   async run(): Receipt {
-    const { old, principal, repeats, create, isThere } = this.#call
+    const { old, principal, names, repeats, create, isThere } = this.#call
     const first = this.#find(repeats?.overlapping[0])
     if (first !== undefined) return await this.#join(first, old, this.#kept)
     const own = create(this.#kept)
     if (isThere(old) && principalIn(old) === principal) own.setReserved(SIGN_ON, old.reserved(SIGN_ON))
+    // A request that arrives after the first login only takes its listed attributes. It reads them now, because a limit may end that one.
+    const recent = old.key === undefined && names?.length ? this.#load(repeats?.recent) : undefined
     const receipt = await this.#logIn(own, old)
+    const source = await recent
+    for (const [name, value] of source && own.isValid ? attributesOf(source, names) : [])
+      if (!own.has(name)) own.set(name, value)
     // If this fails, both sessions stay valid.
-    return (repeats && (await this.#followEarlier(own, repeats).catch(() => undefined))) ?? receipt
+    return (await this.#followEarlier(own).catch(() => undefined)) ?? receipt
   }
 
   get #kept(): Attributes {
     const { old, names, sessions, view, repeats, isThere } = this.#call
-    if (isThere(old)) return latestOf(old, sessions.find(old.id, view), names)
+    const stored = old.key === undefined || names?.length === 0 ? undefined : sessions.find(old.id, view)
+    if (isThere(old)) return latestOf(old, stored?.principal === principalIn(old) ? stored : undefined, names)
     // A parallel login has replaced a guest's session. Standalone servers that share a database cannot tell why it has ended.
     const isReplaced =
       repeats?.isReplaced === true || (sessions.history.isStandalone === true && !sessions.hasAllLocally)
@@ -75,18 +81,12 @@ export class ReplacingLogin {
   }
 
   /** Moves on to the session of an earlier login that this member had not heard of, or had to load. */
-  async #followEarlier(own: Session, repeats: RepeatedLogins): Promise<SendReceipt | undefined> {
-    const { old, names, terms, maySwitch } = this.#call
+  async #followEarlier(own: Session): Promise<SendReceipt | undefined> {
+    const { repeats, terms, maySwitch } = this.#call
     if (terms.ack !== 'none') await this.#announced
-    const [first] = repeats.overlapping
-    if (first !== undefined && first.id !== own.id) {
-      const found = await this.#load(first)
-      return found && own.isValid && maySwitch() ? await this.#join(found, own, attributesOf(own)) : undefined
-    }
-    // A request that arrives after that login does not share its session. It only takes the listed attributes.
-    const found = old.key === undefined && names?.length ? await this.#load(repeats.recent) : undefined
-    for (const [name, value] of found ? attributesOf(found, names) : []) if (!own.has(name)) own.set(name, value)
-    return undefined
+    const first = repeats?.overlapping[0]
+    const found = first?.id === own.id ? undefined : await this.#load(first)
+    return found && own.isValid && maySwitch() ? await this.#join(found, own, attributesOf(own)) : undefined
   }
 
   #join(session: Session, from: Session, attributes: Attributes): Receipt {
@@ -96,8 +96,9 @@ export class ReplacingLogin {
 
   async #load(login: AnnouncedLogin | undefined): Promise<Session | undefined> {
     const { sessions } = this.#call
-    if (login !== undefined)
-      await (sessions.hasAllLocally ? sessions.whenCaughtUp(login.token) : sessions.load(login.id, [login.token]))
+    const loading =
+      login && (sessions.hasAllLocally ? sessions.whenCaughtUp(login.token) : sessions.load(login.id, [login.token]))
+    if (loading !== undefined) await loading.catch(() => {})
     return this.#find(login)
   }
 
