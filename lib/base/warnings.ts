@@ -20,6 +20,7 @@ export const WARNINGS = {
   TRIBELINE_ADDRESS_LOST: { everyMs: 60_000 },
   TRIBELINE_AGENT_PORT: { subjects: 1 },
   TRIBELINE_ALONE: {},
+  TRIBELINE_BEFORE_LEAVE_FAILED: {},
   TRIBELINE_CALLBACK_FAILED: { subjects: 10, everyMs: 60_000, isPerProcess: true },
   /** The cause is that the files or their flaw have changed. */
   TRIBELINE_CERTIFICATE: {},
@@ -107,6 +108,8 @@ export const WARNINGS = {
   TRIBELINE_UNKNOWN_OPTION: { subjects: 100, isPerProcess: true },
   /** For each thing that a start waits for. */
   TRIBELINE_WAITING: { subjects: 10 },
+  /** For each store. */
+  TRIBELINE_WRITE_AFTER_LEAVE: { subjects: 20, everyMs: 60_000, isPerProcess: true },
   TRIBELINE_WRONG_ADDRESS: { everyMs: 600_000 },
 } as const
 
@@ -192,4 +195,13 @@ export function warn(code: WarningCode, text: string): void {
   const { isPerProcess }: Repeats = WARNINGS[code]
   if (isPerProcess) ofProcess.set(code, source)
   source.emit(code, text, text.replace(/\d+/g, ''))
+}
+
+/** For a store whose member has left. The error alone is not enough, because libraries such as Keyv hide it. */
+export function warnOfLateWrite(store: string): void {
+  const remedy = 'Finish such work in the option beforeLeave of drain or drainOnSignal'
+  warn(
+    'TRIBELINE_WRITE_AFTER_LEAVE',
+    `A write to ${store} is lost, because this member has left or closed it. ${remedy}`,
+  )
 }

@@ -29,6 +29,7 @@ import { SharedState } from '../state/shared-state.js'
 import { Rebalancer } from '../web/balance/rebalancer.js'
 import type { SessionHost } from '../web/http/requests/session-host.js'
 import type { ClusterState, StartupProblem } from '../web/http/service/readiness.js'
+import { BeforeLeave } from './before-leave.js'
 import { ClusterLog } from './cluster-log.js'
 import type { ResolvedClusterOptions } from './cluster-options.js'
 import { Departures } from './departures.js'
@@ -109,6 +110,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   readonly unknownMembers: SessionHost['unknownMembers']
   readonly #ending = new AbortController()
   readonly #leaving = new AbortController()
+  readonly #beforeLeave = new BeforeLeave()
   #state: ClusterState = 'joining'
   #drained: Promise<DrainReport> | undefined
   #left: Promise<void> | undefined
@@ -334,7 +336,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    *
    * 1. The state becomes `draining`, and `readyHandler` responds with 503. Sessions begin to move to the members that stay.
    *    Requests are served for another `graceMs`.
-   * 2. `signal` aborts, and the given servers close. Running requests and RPC handlers get time to finish.
+   * 2. `signal` aborts, and the given servers close. Running requests, `beforeLeave` and RPC handlers get time to finish.
    * 3. The member waits until the other members have all its sessions and map entries. If it has the last copy, it also
    *    waits for a member that is joining, and under PM2 or `node:cluster` for one to appear. Then it leaves.
    *
@@ -354,8 +356,12 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    */
   async drain(options: DrainOptions = {}): Promise<DrainReport> {
     const resolved = resolveDrainOptions(options, this.#runtime.supervisor, this.#options.mode === 'client')
+    this.#beforeLeave.offer(options)
     this.#drained ??= held(this.#runtime.clock, this.#drain(resolved))
-    return await this.#drained
+    const report = await this.#drained
+    // The member may have left before this call.
+    await this.#beforeLeave.run(this.#runtime.clock, resolved.requestTimeoutMs, resolved.signal)
+    return report
   }
 
   /**
@@ -414,6 +420,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
         },
         endConnections: () => this.#ending.abort(),
         queueWaitMs: () => queueOf(this)?.waitMs ?? 0,
+        beforeLeave: (leftMs, signal) => this.#beforeLeave.run(this.#runtime.clock, leftMs, signal),
         drainRpcs: (timeoutMs, signal) => this.channel.drainRpcs(timeoutMs, signal),
         handOver: (timeoutMs, signal) => handOverAll(parts, timeoutMs, signal),
         leave: () => this.leave(),

@@ -1,8 +1,18 @@
 import { InvalidOptionError } from '../base/errors.js'
 import { processWide } from '../base/library-copies.js'
 import { checkNames } from '../base/options.js'
+import { promiseWithFulfil } from '../base/promise-with-fulfil.js'
+import { HoldingClock, steadyMs } from '../base/runtime/node-clock.js'
 import type { ClusterState } from '../web/http/service/readiness.js'
-import { DRAIN_OPTIONS, type DrainOptions, type DrainReport, resolveDrainOptions } from './drain.js'
+import { finishInTime, warnOfUnfinished } from './before-leave.js'
+import {
+  BEFORE_LEAVE_MAX_MS,
+  DRAIN_OPTIONS,
+  type DrainOptions,
+  type DrainReport,
+  resolveDrainOptions,
+} from './drain.js'
+import { nextWorkFinished, watchNextWork } from './next-work.js'
 import { stopSignals } from './stop-signals.js'
 
 type DrainOnSignalOptions = Omit<DrainOptions, 'server'> & { readonly cleanup?: (() => unknown) | undefined }
@@ -36,8 +46,11 @@ export function drainOnSignal(given: DrainOnSignalOptions = {}): void {
   if (cleanup !== undefined && typeof cleanup !== 'function')
     throw new InvalidOptionError('cleanup', 'a function', cleanup)
   resolveDrainOptions(options)
+  const hasBeforeLeave = options.beforeLeave !== undefined
+  const hasLastWork = watchNextWork() || hasBeforeLeave
   stopSignals.handle({
-    drain: atSignal => Promise.all([...slots.values()].map(slot => drainSlot(slot, { ...options, ...atSignal }))),
+    drain: atSignal => drainAll({ ...options, ...atSignal }, hasLastWork),
+    hasBeforeLeave,
     cleanup,
     haveAllLeft,
     modes: () => [...slots.values()].map(({ member }) => member?.mode),
@@ -63,8 +76,42 @@ export async function stopSlot<Cluster extends Drainable>(slot: Slot<Cluster>): 
   return cluster
 }
 
-async function drainSlot(slot: Slot, options: DrainOptions): Promise<unknown> {
-  return await (await stopSlot(slot))?.drain(options)
+/** The application's last work may use any cluster. So it begins when all have served their requests, and none leaves before it ends. */
+async function drainAll(options: DrainOptions, hasLastWork: boolean): Promise<unknown> {
+  const { graceMs, requestTimeoutMs } = resolveDrainOptions(options)
+  const finished = promiseWithFulfil()
+  let startMs = steadyMs()
+  const drains = [...slots.values()].map(slot => {
+    const served = promiseWithFulfil()
+    const beforeLeave = (): Promise<void> => {
+      served.fulfil()
+      return finished.promise
+    }
+    const drained = stopSlot(slot).then(cluster => {
+      startMs = steadyMs()
+      return cluster?.drain(
+        hasLastWork ? { ...options, beforeLeave, beforeLeaveTimeoutMs: BEFORE_LEAVE_MAX_MS } : options,
+      )
+    })
+    return { drained, served: Promise.race([served.promise, drained]) }
+  })
+  await Promise.all(drains.map(({ served }) => served))
+  const leftMs = requestTimeoutMs - Math.max(0, steadyMs() - startMs - graceMs)
+  if (hasLastWork) await finishLastWork(options, options.beforeLeaveTimeoutMs ?? leftMs)
+  finished.fulfil()
+  return await Promise.all(drains.map(({ drained }) => drained))
+}
+
+/** The callbacks of Next.js come first, because they belong to the requests. */
+async function finishLastWork({ beforeLeave = () => {}, signal }: DrainOptions, timeoutMs: number): Promise<void> {
+  const [clock, endMs] = [new HoldingClock(), steadyMs() + timeoutMs]
+  await finishInTime(clock, nextWorkFinished, timeoutMs, signal).catch(error =>
+    warnOfUnfinished('after() of Next.js', error),
+  )
+  await finishInTime(clock, beforeLeave, endMs - steadyMs(), signal).catch(error => {
+    process.exitCode = 1
+    warnOfUnfinished('beforeLeave', error)
+  })
 }
 
 /** False before the first join, and while a failed one may be tried again. */

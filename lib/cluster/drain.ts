@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '../base/errors.js'
-import { checkNames, type RulesOf, resolve, wholeNumber } from '../base/options.js'
+import { accepted, checkNames, type RulesOf, resolve, wholeNumber } from '../base/options.js'
 import { isInWatchMode } from '../base/runtime/node-development.js'
 import type { Clock, Supervisor } from '../base/runtime/runtime.js'
 import { pollUntil, TimeLimit } from '../base/runtime/time-limit.js'
@@ -31,6 +31,13 @@ export interface DrainOptions {
    */
   readonly requestTimeoutMs?: number
   /**
+   * Finishes the application's own work, such as running jobs. It is awaited after the in-flight requests, while sessions, caches,
+   * limiters and messaging still work, and its writes are handed over. If it fails or times out, the member warns and still leaves.
+   */
+  readonly beforeLeave?: (() => unknown) | undefined
+  /** How long `beforeLeave` may take. 0 to 86,400,000. Default: what the requests have left of `requestTimeoutMs`. */
+  readonly beforeLeaveTimeoutMs?: number | undefined
+  /**
    * How long to wait until the other members, or a successor, have everything that this member has. 0 to 600,000; default
    * 5,000, or more if PM2's `kill_timeout` allows it.
    */
@@ -43,7 +50,7 @@ export interface DrainOptions {
 export interface DrainReport {
   /** How long requests were served before the servers were closed. */
   readonly graceMs: number
-  /** How long the drain waited for running requests and RPCs. */
+  /** How long the drain waited for running requests, `beforeLeave` and RPCs. */
   readonly requestsMs: number
   /** How long the drain waited for the other members to get what they lacked. */
   readonly handOverMs: number
@@ -78,6 +85,7 @@ interface DrainDeps {
   endConnections(): void
   /** See `RequestQueue.waitMs`. */
   queueWaitMs?(): number
+  beforeLeave?(leftMs: number, signal: AbortSignal): Promise<void> | undefined
   drainRpcs(timeoutMs: number, signal: AbortSignal): Promise<void>
   handOver(timeoutMs: number, signal: AbortSignal): Promise<readonly HandOverReport[]>
   leave(): Promise<void>
@@ -94,8 +102,16 @@ const RULES: RulesOf<Times> = {
 const CLIENT_RULES = { ...RULES, graceMs: upToTenMinutes(0) }
 /** A browser keeps connections open, for which a restart must not wait. */
 const WATCH_RULES = { ...CLIENT_RULES, requestTimeoutMs: upToTenMinutes(200) }
+/** The highest `beforeLeaveTimeoutMs`. */
+export const BEFORE_LEAVE_MAX_MS = 86_400_000
 /** The names in {@link DrainOptions}. */
-export const DRAIN_OPTIONS: readonly string[] = ['server', ...Object.keys(RULES), 'signal']
+export const DRAIN_OPTIONS: readonly string[] = [
+  'server',
+  ...Object.keys(RULES),
+  'beforeLeave',
+  'beforeLeaveTimeoutMs',
+  'signal',
+]
 
 function upToTenMinutes(fallbackMs: number): RulesOf<Times>['graceMs'] {
   return wholeNumber(fallbackMs, 0, 600_000)
@@ -108,7 +124,10 @@ export function resolveDrainOptions(
   isClient = false,
 ): ResolvedDrainOptions {
   checkNames(options, DRAIN_OPTIONS)
-  const { server, signal, ...times } = options
+  const { server, signal, beforeLeave, beforeLeaveTimeoutMs = 0, ...times } = options
+  if (beforeLeave !== undefined && typeof beforeLeave !== 'function')
+    throw new InvalidOptionError('beforeLeave', 'a function', beforeLeave)
+  accepted(wholeNumber(0, 0, BEFORE_LEAVE_MAX_MS), beforeLeaveTimeoutMs, 'beforeLeaveTimeoutMs')
   const servers = server === undefined ? [] : Array.isArray(server) ? server : [server]
   for (const each of servers) {
     if (typeof each?.close !== 'function') throw new InvalidOptionError('server', 'an HTTP server, or a list', each)
@@ -140,8 +159,9 @@ export async function drain(deps: DrainDeps, options: ResolvedDrainOptions): Pro
     // Queued requests may belong to a server that the caller has not named. Those that arrive later do not prolong the wait.
     const areServed = (): boolean => cut.aborted || (deps.queueWaitMs?.() ?? 0) <= clock.monotonic() - beganMs
     if (!areServed()) await pollUntil(clock, areServed, endMs - clock.monotonic())
+    if (!deps.left.aborted) await deps.beforeLeave?.(endMs - clock.monotonic(), cut)
     // Only now, because a member that still serves requests must hear of invalidations.
-    await deps.drainRpcs(endMs - clock.monotonic(), cut)
+    await deps.drainRpcs(Math.max(0, endMs - clock.monotonic()), cut)
   })
   let reports: readonly HandOverReport[] = []
   const handOverMs = await timed(clock, async () => {

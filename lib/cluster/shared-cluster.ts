@@ -1,9 +1,11 @@
 import { createHash } from 'node:crypto'
 import { InvalidStateError, SessionUnavailableError } from '../base/errors.js'
 import { withoutContext } from '../base/runtime/no-context.js'
+import { HoldingClock } from '../base/runtime/node-clock.js'
 import { warn } from '../base/warnings.js'
 import { watchPortConflict } from '../channel/port-conflict.js'
 import type { PubSub } from '../channel/pubsub/pubsub.js'
+import { BeforeLeave } from './before-leave.js'
 import type { Cluster } from './cluster.js'
 import { explainClusterMembers } from './cluster-members.js'
 import {
@@ -49,6 +51,7 @@ export interface SharedCluster {
    * that have had a request since this call, and ends the process. At SIGINT it does so without `graceMs`. A server exits
    * with code 0. A client, or a standalone script or test run, was interrupted, and exits with 143 or 130.
    *
+   * `beforeLeave` runs once for the process, even if its members have left. If it fails or times out, a server exits with code 1.
    * `cleanup` runs after the drain, in place of a signal listener of your own. If it fails or takes more than 10 s, a server exits
    * with code 1. A second SIGINT, a second or more after the first, exits at once. A later call replaces the options.
    *
@@ -104,11 +107,15 @@ export function sharedCluster(
   const stop = async (): Promise<Cluster | undefined> => await stopSlot((await (found ??= find()).catch(forget))[0])
   const leave = async (): Promise<void> => await (await stop())?.leave()
   const cluster = (): Promise<Cluster> => (joined ??= join().catch(forget).finally(watchPortConflict(mayBeOfMember)))
+  const withoutMember = new BeforeLeave()
   const pubsubs = new EarlyPubSubs(cluster)
   const shared: SharedCluster = Object.assign(cluster, {
     async drain(drainOptions?: DrainOptions) {
-      resolveDrainOptions(drainOptions)
-      return await (await stop())?.drain(drainOptions)
+      const { requestTimeoutMs, signal } = resolveDrainOptions(drainOptions)
+      const member = await stop()
+      if (member !== undefined) return await member.drain(drainOptions)
+      withoutMember.offer(drainOptions ?? {})
+      return void (await withoutMember.run(new HoldingClock(), requestTimeoutMs, signal))
     },
     drainOnSignal,
     leave,

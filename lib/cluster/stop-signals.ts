@@ -5,8 +5,8 @@ import { processWide } from '../base/library-copies.js'
 import { HoldingClock, nextTurn, steadyMs } from '../base/runtime/node-clock.js'
 import { isUnderTestRunner } from '../base/runtime/node-development.js'
 import { supervisorOfProcess } from '../base/runtime/node-supervisor.js'
-import { held } from '../base/runtime/time-limit.js'
 import { warn } from '../base/warnings.js'
+import { finishInTime } from './before-leave.js'
 import type { Mode } from './modes.js'
 import { signalConflict } from './signal-conflicts.js'
 
@@ -22,6 +22,7 @@ interface Handler {
   /** Gets the HTTP servers that have had a request, because a framework such as Next.js does not hand out its server. */
   drain(options: { readonly server: Server[]; readonly graceMs?: number }): Promise<unknown>
   readonly cleanup: (() => unknown) | undefined
+  readonly hasBeforeLeave: boolean
   /** Of the clusters in this process. */
   modes(): (Mode | undefined)[]
   haveAllLeft(): boolean
@@ -56,9 +57,9 @@ export class StopSignals {
     if (this.#handler === undefined || this.#isStopping) return
     // After `tribeline drain`, a server runs on until its signal. Without a listener, process 1 of a container would ignore that.
     const awaitsSignal =
-      this.#servers.size > 0 &&
       !isUnderTestRunner() &&
-      this.#handler.modes().some((mode = 'member') => mode === 'member')
+      (this.#handler.hasBeforeLeave ||
+        (this.#servers.size > 0 && this.#handler.modes().some((mode = 'member') => mode === 'member')))
     this.#setSubscribed(awaitsSignal || !this.#handler.haveAllLeft())
   }
 
@@ -122,12 +123,8 @@ export class StopSignals {
 export const stopSignals: StopSignals = processWide('stop-signals', () => new StopSignals())
 
 async function cleanUp(cleanup: () => unknown): Promise<void> {
-  const clock = new HoldingClock()
-  const timeout = new Promise((_, reject) => {
-    clock.setTimer(CLEANUP_MS, () => reject(new Error(`It has not finished within ${CLEANUP_MS} ms`)))
-  })
   try {
-    await held(clock, Promise.race([cleanup(), timeout]))
+    await finishInTime(new HoldingClock(), cleanup, CLEANUP_MS)
   } catch (error) {
     process.exitCode = 1
     warn('TRIBELINE_CLEANUP_FAILED', `The cleanup of drainOnSignal has failed: ${inspect(error)}`)

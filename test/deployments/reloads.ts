@@ -1,6 +1,6 @@
 /**
  * Deploys the README's first example on one host, with the files of examples/deployment: `reloads.js PM2 [PATTERN]`. PM2 is the
- * path of that program. It uses the default ports and multicast, so give it a network namespace of its own.
+ * path of that program, installed beside bullmq and pg. It uses the default ports and multicast, so give it a network namespace.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process'
@@ -22,6 +22,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { PostgresProcess } from '../../bench/harness/postgres-process.js'
 import { blocksOf } from '../examples/manual-blocks.js'
 import { until } from '../netns/host.js'
 import { ask, Visitors } from './visitors.js'
@@ -65,6 +66,8 @@ class Project {
     mkdirSync(join(this.#folder, 'node_modules'))
     symlinkSync(root, join(this.#folder, 'node_modules/tribeline'))
     symlinkSync(`${root}node_modules/express`, join(this.#folder, 'node_modules/express'))
+    for (const name of ['bullmq', 'pg'])
+      symlinkSync(join(pm2Program, '../..', name), join(this.#folder, 'node_modules', name))
     this.release(lines)
   }
 
@@ -298,3 +301,37 @@ for (const ports of [['8080'], ['8080', '8081']]) {
     }
   })
 }
+
+await scenario("the manual's queue: PM2 reloads during jobs of 2 and 20 s", LINES, async project => {
+  const recipe = blocksOf(root, 'lib/docs/guides/replacing-redis.md').find(({ code }) =>
+    code.includes("from 'bullmq'"),
+  )!
+  const postgres = await PostgresProcess.start()
+  project.release(`${LINES}
+    process.env.DATABASE_URL = 'postgres://postgres@127.0.0.1:${postgres.port}/postgres'
+    async function makeReport({ ms }) {
+      console.log('job of ' + ms + ' ms')
+      // The job lasts this long after the signal, however slowly PM2 reloads.
+      await new Promise(resolve => cluster.once('stateChanged', () => setTimeout(resolve, ms)))
+      return 'report'
+    }
+    ${recipe.code}
+    app.get('/add/:ms', async ({ params }, res) => res.json((await queue.add(params.ms, params)).id))
+    app.get('/result/:ms', async ({ params }, res) => res.send(await reports.get(params.ms)))
+    app.get('/completed', async (req, res) => res.json(await queue.getCompletedCount()))`)
+  project.configure({ instances: 2, kill_timeout: 100_000 })
+  try {
+    await project.pm2('start', 'ecosystem.config.cjs')
+    await untilRunning(2)
+    const begun = (): number => project.log.match(/job of/g)?.length ?? 0
+    for (const ms of [2_000, 20_000]) await ask(`${SITE}add/${ms}`)
+    await until('both jobs run', 60_000, async () => begun() === 2)
+    await reloadByPm2(project, 'ecosystem.config.cjs')
+    const results = await Promise.all(['result/2000', 'result/20000', 'completed'].map(path => ask(SITE + path)))
+    assert.deepEqual([...results.map(({ text }) => text), begun()], ['report', 'report', '2', 2])
+    assert.doesNotMatch(project.log, /TRIBELINE_(BEFORE_LEAVE|WRITE_AFTER|CLEANUP)/)
+  } finally {
+    await project.pm2('delete', 'shop')
+    await postgres.stop()
+  }
+})

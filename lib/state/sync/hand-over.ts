@@ -40,11 +40,11 @@ export class HandOver {
 
   /** Whether this member's writes are in its folder, and have reached another member. Call it until they have. */
   flush(): boolean {
-    const { table, peers, outbox, isStored } = this.#deps
+    const { peers, outbox, isStored } = this.#deps
     outbox.flush()
     const { isSent } = this
     if (!isSent) peers.askSome(() => true, ASK_AGAIN_MS)
-    return isStored() !== false && isSent && !table.isClearing
+    return isStored() !== false && isSent && !this.#isClearing
   }
 
   /** Waits until all other members have this member's writes, and those that stay have everything else that is here. Never rejects. */
@@ -52,7 +52,7 @@ export class HandOver {
     const { clock, table, peers, outbox, isLeaving, isDonatingTo, isClosed, isStored } = this.#deps
     const limit = new TimeLimit(clock, timeoutMs)
     const isOver = (): boolean => signal?.aborted === true || isClosed()
-    await pollUntil(clock, () => isOver() || !table.isClearing, timeoutMs)
+    await pollUntil(clock, () => isOver() || !this.#isClearing, timeoutMs)
     outbox.flush()
     // Later writes of other members need not wait for this one.
     const target = table.seen.clone()
@@ -89,6 +89,12 @@ export class HandOver {
     return { confirmedBy, behind: behind().map(({ name }) => name) }
   }
 
+  /** Whether this member has rows of a `clear` to remove. Those that another member is removing are that member's work. */
+  get #isClearing(): boolean {
+    const { table, peers } = this.#deps
+    return table.isClearDue || (table.isClearing && peers.hosts.size === 0)
+  }
+
   /** What the members that stay have together. Those that still copy the table do not count. */
   #held(): VersionVector {
     const { peers, isLeaving } = this.#deps
@@ -109,7 +115,8 @@ export class HandOver {
 
   /** A tombstone counts only if a member stays that may have the value. */
   #countUndelivered(target: VersionVector): number {
-    const { rows, shown, origins, isClearing } = this.#deps.table
+    const { rows, shown, origins } = this.#deps.table
+    const isClearing = this.#isClearing
     const held = this.#held()
     if (held.covers(target) && !isClearing && this.#hasOwnWrites(held)) return 0
     if (held.isEmpty) return this.#deps.table.size
@@ -118,7 +125,7 @@ export class HandOver {
       if (!rows.has(row)) continue
       const [origin, seq] = [rows.origin(row), rows.seq(row)]
       const isMissing = !held.has(origin, seq) && (origins.isOwn(origin) || target.has(origin, seq))
-      if (isMissing || (rows.hasValue(row) && !shown.has(row))) count++
+      if (isMissing || (isClearing && rows.hasValue(row) && !shown.has(row))) count++
     }
     return count
   }

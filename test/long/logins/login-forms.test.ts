@@ -326,7 +326,7 @@ test('drop-in: an earlier req.session keeps its values after a login, and its ch
     Object.assign(held, { needsCode: true }).cookie.maxAge = DAY_MS
     Object.assign(req.session, { unlisted: held.unlisted })
     delete held.unlisted
-    held.cart = 'milk'
+    held.cart = ['milk']
     delete held.cart
     await promisify(held.save).call(held)
   })

@@ -5,6 +5,7 @@ import { runScript } from '../../helpers/run-script.js'
 const PRELUDE = `import { hasSubscribers } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { createServer, get } from 'node:http'
+import { setTimeout as delay } from 'node:timers/promises'
 import { sharedCluster } from 'tribeline'
 const options = {
   secret: crypto.randomUUID(),
@@ -54,6 +55,47 @@ for (const [cleanup, reason] of [
   })
 }
 
+for (const signal of ['SIGTERM', 'SIGINT']) {
+  test(`at ${signal}, beforeLeave runs once for all clusters, between the requests and the cleanup`, async t => {
+    const result = await run(`const [own, other] = [await createCluster({ ...options, group: 'own' }), await shared()]
+      const say = step => console.log(step, own.state, other.state)
+      own.drainOnSignal({ graceMs: 0, beforeLeave: () => delay(300).then(() => say('work')), cleanup: () => say('cleanup') })
+      await serveOnce((req, res) => send('${signal}') && delay(300).then(() => res.end(say('request'))))`)
+    t.like(result, { code: 0, stdout: 'request draining draining\nwork draining draining\ncleanup left left\n' })
+  })
+}
+
+for (const [before, work, code, stderr] of [
+  ['await (await shared()).drain({ graceMs: 0 })', '0', 0, /^$/],
+  ['', '0', 0, /^$/],
+  ['await shared()', 'JSON.parse("{")', 1, /BEFORE_LEAVE_FAILED.*SyntaxError/],
+  ['await shared()', 'new Promise(() => {})', 1, /BEFORE_LEAVE_FAILED.*not finished/],
+] as const) {
+  test(`after "${before}", the beforeLeave ${work} gives exit code ${code}`, async t => {
+    const result = await run(`const beforeLeave = () => console.log('work') ?? ${work}
+      shared.drainOnSignal({ requestTimeoutMs: 200, beforeLeave, cleanup: () => console.log('cleanup') })
+      ${before}
+      send('SIGINT')`)
+    t.like(result, { code, stdout: 'work\ncleanup\n' })
+    t.regex(result.stderr, stderr)
+  })
+}
+
+for (const [platform, stdout] of [
+  ['undefined', 'draining\n'],
+  ["{ get: () => ({ waitUntil: () => console.log('platform') }) }", 'platform\n'],
+]) {
+  test(`the work after a response of Next.js finishes, unless the platform has a hook: ${platform}`, async t => {
+    const script = `const hook = Symbol.for('@next/request-context')
+      const platform = globalThis[hook] = ${platform}
+      shared.drainOnSignal()
+      const cluster = await shared()
+      globalThis[hook].get().waitUntil(delay(500).then(() => platform ?? console.log(cluster.state)))
+      send('SIGINT')`
+    t.like(await run(script, { NEXT_RUNTIME: 'nodejs', NEXT_MANUAL_SIG_HANDLE: 'true' }), { code: 0, stdout })
+  })
+}
+
 test('drainOnSignal of a cluster drains it, and the shared ones too', async t => {
   const result = await run(`const [own, other] = [await createCluster({ ...options, group: 'own' }), await shared()]
     own.drainOnSignal({ graceMs: 0, cleanup: () => console.log(own.state, other.state) })
@@ -71,7 +113,10 @@ test('a cluster that has left removes its signal listeners', async t => {
   t.like(result, { code: 0, stdout: '1\n0 true\n' })
 })
 
-test('drainOnSignal refuses a wrong cleanup', t => {
+test('drainOnSignal refuses a wrong cleanup or beforeLeave', t => {
+  t.throws(() => sharedCluster().drainOnSignal({ beforeLeave: 1 as never }), {
+    message: /beforeLeave must be a function/,
+  })
   t.throws(() => sharedCluster().drainOnSignal({ cleanup: 1 as never }), { message: /cleanup must be a function/ })
   t.throws(() => sharedCluster().drainOnSignal({ cleanUp() {} } as never), { message: /cleanup/ })
 })

@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import { queueOf } from '../../../base/load/member-load.js'
 import type { RequestQueue } from '../../../base/load/request-queue.js'
+import { warnOfLateWrite } from '../../../base/warnings.js'
 import { callWhenFresh } from '../../../replication/repair/fresh-waits.js'
 import { traceLoad } from '../../../sessions/session/diagnostics.js'
 import { isAtOnce } from '../../../sessions/session/receipts.js'
@@ -110,6 +111,7 @@ function callWhenHere(
     )
   }
   const { sessions } = stored
+  if (needed?.isWrite === true && sessions.isStopped) warnOfLateWrite('a session')
   callWhenFresh(
     () => sessions.whenFresh() === undefined,
     sessions.waitForFresh,
