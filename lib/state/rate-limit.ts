@@ -5,6 +5,7 @@ import { accepted, checkNames } from '../base/options.js'
 import type { Count, Counters, CountersOptions, CountOptions } from './counters.js'
 import { OF_LIMITER } from './counting/exact-hits.js'
 import { WINDOW } from './counting/windows.js'
+import { entriesOf } from './entries/entries.js'
 import { STORE_OPTIONS, StoreCounters, shortened } from './store-counters.js'
 
 /** Options of {@link RateLimitStore}. */
@@ -72,8 +73,10 @@ export class RateLimitStore {
   /** Never rejects, because express-rate-limit 7 calls it after the response and catches nothing. The hit may then stay counted. */
   async decrement(key: string): Promise<void> {
     try {
-      // The hit may belong to a window that is over.
-      if ((await this.#add(key, 0)).count > 0) await this.#add(key, -1)
+      const counters = await this.#counters.ready()
+      // The hit may belong to a window that is over. Our counters check that themselves, so that no later hit overtakes the refund.
+      if (entriesOf(counters) !== undefined || (await this.#add(key, 0)).count > 0)
+        await counters.add(shortened(key), -1, this.#options)
     } catch {
       // The next `increment` reports the cause, if it lasts.
     }

@@ -1,8 +1,4 @@
 import { ThrottlerStorageRedisService } from '@nest-lab/throttler-storage-redis'
-import { Controller, Get, Module } from '@nestjs/common'
-import { APP_GUARD, NestFactory } from '@nestjs/core'
-import { ExpressAdapter } from '@nestjs/platform-express'
-import { ThrottlerGuard, ThrottlerModule, type ThrottlerStorage } from '@nestjs/throttler'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
 import { RateLimiterRedis, RateLimiterRes, type RateLimiterStoreAbstract } from 'rate-limiter-flexible'
@@ -10,6 +6,7 @@ import { entriesOf } from '../../lib/state/entries/entries.js'
 import { ThrottlerStorageTribeline } from '../../lib/state/nestjs-throttler.js'
 import { RateLimiterTribeline } from '../../lib/state/rate-limiter-flexible.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { nestServer } from '../helpers/nest-server.js'
 import { SEED } from '../helpers/seed.js'
 import { redisGroup } from './redis-group.js'
 
@@ -75,29 +72,6 @@ test.serial('rate-limiter-flexible gives the same results as with Redis, also to
     }
   }
 })
-
-async function nestServer(t: ExecutionContext, storage: ThrottlerStorage): Promise<string> {
-  class Pages {
-    home(): void {}
-  }
-  class App {}
-  Get()(Pages.prototype, 'home', Object.getOwnPropertyDescriptor(Pages.prototype, 'home')!)
-  Controller()(Pages)
-  const throttlers = [{ limit: 5, ttl: HOUR * 1_000, blockDuration: 3 * HOUR * 1_000 }]
-  Module({
-    imports: [ThrottlerModule.forRoot({ throttlers, storage })],
-    controllers: [Pages],
-    providers: [{ provide: APP_GUARD, useClass: ThrottlerGuard }],
-  })(App)
-  const app = await NestFactory.create(App, new ExpressAdapter(), {
-    logger: false,
-    abortOnError: false,
-    forceCloseConnections: true,
-  })
-  t.teardown(() => app.close())
-  await app.listen(0, '127.0.0.1')
-  return await app.getUrl()
-}
 
 test.serial('the throttler of NestJS responds and blocks as with Redis', async t => {
   const { redis } = await redisGroup(t)

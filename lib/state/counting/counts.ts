@@ -13,7 +13,8 @@ import {
 import { Block } from '../table/row-format.js'
 import { NO_ROW } from '../table/rows.js'
 import type { Table } from '../table/table.js'
-import { endAfter, type Operation, type WindowState, type WindowStep } from './windows.js'
+import type { Hit } from './hit-format.js'
+import { endAfter, type Operation, readOf, type WindowState, type WindowStep } from './windows.js'
 
 /** What the rows of one kind of window add up to. */
 interface Sum {
@@ -48,6 +49,17 @@ export class Counts {
 
   isOwn(row: number): boolean {
     return writerOf(this.#entries.table.rows, row) === this.#writer
+  }
+
+  /** As {@link apply}. */
+  count({ key, by, operation, stopsAtZero }: Hit, delayMs: number): WindowState {
+    const before = stopsAtZero === true ? this.apply(key, 0, readOf(operation), 0) : undefined
+    return before !== undefined && before[0] <= 0 ? before : this.apply(key, by, operation, delayMs)
+  }
+
+  /** When the last window of a key that `set` has begun ends, or 0. */
+  blockEndOf(key: string): number {
+    return this.#sum(this.rowsOf(key), window => window === OVERWRITTEN, 0).endMs
   }
 
   /** Added hits are sent within `delayMs`, and everything else at once. */

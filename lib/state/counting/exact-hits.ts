@@ -9,8 +9,9 @@ import type { Peer } from '../sync/peers.js'
 import type { RequestListener } from '../sync/shared-table.js'
 import type { TableMessage } from '../table/messages.js'
 import type { Counts } from './counts.js'
+import { Deadlines } from './deadlines.js'
 import { decodeHits, decodeStates, encodeHits, HITS_MAX, type Hit } from './hit-format.js'
-import { KEY_LENGTH_MAX, type WindowState } from './windows.js'
+import { KEY_LENGTH_MAX, readOf, type WindowState } from './windows.js'
 
 /** Requests are checked this often. Checks are counted, so a pause of this process uses up none of their time. */
 const CHECK_MS = 100
@@ -20,12 +21,16 @@ const TIMEOUT_MS = 3_000
 const SUSPECT_MS = 200
 /** After this time the owner counts as silent for one request. A channel that was asleep notices it up to half a second later. */
 const SILENT_MS = 1_200
-/** After a stall of this length, the requests that have waited through it are refused. After a shorter one, most are still wanted. */
+/** The time for a reply that has left just before its deadline. */
+const REPLY_MS = 30
+/** If an owner refuses a younger hit as late, there is time to ask it again. */
+const RETRY_WITHIN_MS = 200
+/** Members up to 0.6.0 send no deadline. Their requests are refused if they have waited through a stall of this length. */
 const ABANDONED_MS = 2_000
 /** How long a request waits for a member that has its copy, and is not ready yet. */
 const NEARLY_READY_MS = 200
 
-/** Marks the options of `Counters.add` as those of a limiter store. It passes an application's wrapper of the counters. */
+/** Marks the options of `Counters.add` as those of a limiter store. Its refunds stop at zero. */
 export const OF_LIMITER: unique symbol = Symbol.for('tribeline.ofLimiter')
 
 interface ExactHitsDeps {
@@ -44,6 +49,10 @@ interface PendingHit extends Hit {
   readonly refused: readonly MemberId[]
   /** Whether the next owner is asked if this one dies or is silent, although both may then count it. */
   readonly mayRepeat: boolean
+  /** Only for a `delete`: see `Counts.blockEndOf`, at the time of the call. */
+  readonly blockEndMs: number | undefined
+  /** Whether an owner has refused it as late. */
+  readonly wasLate?: boolean
   ageMs: number
   /** Set once it has failed, or has gone to another owner. */
   isOver?: boolean
@@ -54,7 +63,12 @@ interface PendingHit extends Hit {
 interface Request {
   readonly owner: Member
   readonly hits: PendingHit[]
+  readonly deadlines: Deadlines
   ageMs: number
+  /** These are set when it is sent. The last one is the deadline on the owner's clock. */
+  sentMs: number
+  untilMs: number
+  ownerUntilMs: number
 }
 
 /** Has one member count all hits of a key. The hits of one turn of the event loop share a request to each owner. */
@@ -64,6 +78,7 @@ export class ExactHits implements RequestListener {
   readonly #sending: BatchedRun
   readonly #collected = new Map<MemberId, Request>()
   readonly #sent = new Map<number, Request>()
+  readonly #deadlines = new Map<MemberId, Deadlines>()
   #requests = 0
   #isWatching = false
   #hold: Timer | undefined
@@ -86,10 +101,12 @@ export class ExactHits implements RequestListener {
   }
 
   /** `isOfLimiter`: counting it twice is better than failing its request. That never holds for a refund. */
-  add({ key, by, operation }: Hit, isOfLimiter = false): Promise<WindowState> {
+  add({ key, by, operation, stopsAtZero }: Hit, isOfLimiter = false): Promise<WindowState> {
     const mayRepeat = isOfLimiter && by >= 0
+    const isDelete = typeof operation === 'object' && operation.kind === 'delete'
+    const blockEndMs = isDelete && this.#deps.entries.fresh ? this.#deps.counts.blockEndOf(key) : undefined
     return new Promise((resolve, reject) =>
-      this.#route({ key, by, operation, refused: [], mayRepeat, ageMs: 0, resolve, reject }),
+      this.#route({ key, by, operation, stopsAtZero, blockEndMs, refused: [], mayRepeat, ageMs: 0, resolve, reject }),
     )
   }
 
@@ -112,24 +129,27 @@ export class ExactHits implements RequestListener {
   }
 
   /** Counts a hit here. After a quiet time the copies leave at once, so only a busy owner loses hits if it is killed. */
-  count({ key, by, operation }: Hit): WindowState {
+  count(hit: Hit): WindowState {
     const { entries, counts, flushMs } = this.#deps
     const delayMs = Math.min(flushMs, COLLECT_MS)
-    return counts.apply(key, by, operation, entries.shared.outbox.isQuietFor(delayMs) ? 0 : delayMs)
+    return counts.count(hit, entries.shared.outbox.isQuietFor(delayMs) ? 0 : delayMs)
   }
 
-  receive({ kind, id, body }: Extract<TableMessage, { kind: 'request' | 'reply' }>, from: Member): void {
-    if (kind === 'reply') return this.#replied(id, body, from)
+  receive({ kind, id, body, timeMs }: Extract<TableMessage, { kind: 'request' | 'reply' }>, from: Member): void {
+    if (kind === 'reply') return this.#replied(id, body, timeMs, from)
     const hits = decodeHits(body)
     const { clock, entries } = this.#deps
     const { hasCopy, runningMs, copiedAtMs } = entries.shared.readiness
     // The others know of this copy a round trip before it is ready. After a refusal, two members would count the same key.
     if (!entries.isReady && hasCopy && runningMs < copiedAtMs + NEARLY_READY_MS)
-      void Promise.race([entries.ready, sleep(clock, NEARLY_READY_MS)]).then(() => this.#respond(from, id, hits))
-    else this.#respond(from, id, hits)
+      void Promise.race([entries.ready, sleep(clock, NEARLY_READY_MS)]).then(() =>
+        this.#respond(from, id, hits, timeMs),
+      )
+    else this.#respond(from, id, hits, timeMs)
   }
 
   lost({ member }: Peer, hasFinished: boolean): void {
+    this.#deadlines.delete(member.id)
     for (const [id, request] of this.#sent) {
       if (request.owner.id !== member.id) continue
       this.#finish(id)
@@ -144,11 +164,32 @@ export class ExactHits implements RequestListener {
       if (!isFresh) return hit.reject(this.#deps.unavailable(this.#local))
       const owner = ownerOf(hit.key, this.#candidates(hit.refused)) ?? this.#local
       if (owner === this.#local) return hit.resolve(this.count(hit))
-      const request = this.#collected.get(owner.id) ?? { owner, hits: [], ageMs: 0 }
+      const request = this.#collected.get(owner.id) ?? this.#requestTo(owner)
+      if (hit.stopsAtZero === true && !request.deadlines.isCurrentRelease) return this.#readFirst(hit)
       this.#collected.set(owner.id, request)
       if (request.hits.push(hit) >= HITS_MAX) this.#send()
       else this.#sending.ask()
     })
+  }
+
+  #requestTo(owner: Member): Request {
+    const deadlines = this.#deadlines.get(owner.id) ?? new Deadlines()
+    this.#deadlines.set(owner.id, deadlines)
+    return { owner, hits: [], deadlines, ageMs: 0, sentMs: 0, untilMs: 0, ownerUntilMs: 0 }
+  }
+
+  /** An owner of 0.6.0 or earlier would take the count below zero. */
+  #readFirst(hit: PendingHit): void {
+    const plain = { ...hit, stopsAtZero: false }
+    const resolve = (state: WindowState): void => (state[0] > 0 ? this.#route(plain) : hit.resolve(state))
+    this.#route({ ...plain, by: 0, operation: readOf(hit.operation), mayRepeat: true, resolve })
+  }
+
+  /** A `delete` that has waited must not remove a block that has begun meanwhile. */
+  #routeAgain(hit: PendingHit): void {
+    const isOvertaken =
+      hit.blockEndMs !== undefined && ![0, hit.blockEndMs].includes(this.#deps.counts.blockEndOf(hit.key))
+    this.#route(isOvertaken ? { ...hit, operation: readOf(hit.operation) } : hit)
   }
 
   #candidates(refused: readonly MemberId[]): Member[] {
@@ -172,38 +213,46 @@ export class ExactHits implements RequestListener {
       const id = ++this.#requests % 2 ** 31
       this.#sent.set(id, request)
       this.#hold ??= clock.hold?.()
-      entries.shared.link.tell(request.owner.id, { kind: 'request', id, body: encodeHits(request.hits) })
+      const { owner, hits, deadlines } = request
+      request.sentMs = entries.table.now()
+      request.untilMs = hits.some(hit => hit.mayRepeat)
+        ? deadlines.next(request.sentMs)
+        : request.sentMs + TIMEOUT_MS - CHECK_MS
+      request.ownerUntilMs = request.untilMs + deadlines.aheadMs
+      entries.shared.link.tell(owner.id, { kind: 'request', id, body: encodeHits(hits), timeMs: request.ownerUntilMs })
     }
     this.#watch()
   }
 
-  #respond(to: Member, id: number, hits: readonly Hit[]): void {
+  #respond(to: Member, id: number, hits: readonly Hit[], untilMs: number | undefined): void {
     const { entries } = this.#deps
-    // The callers have given up or asked the next owner long ago. A late delete would even remove newer hits.
-    const isOld = !entries.fresh && entries.shared.readiness.stallMs >= ABANDONED_MS
-    if (isOld || !this.mayOwn) return this.#reply(to, id, [])
+    // The callers have given up or asked the next owner. A late delete would even remove newer hits.
+    const isOld = untilMs === undefined && !entries.fresh && entries.shared.readiness.stallMs >= ABANDONED_MS
+    const mayCount = (): boolean => this.mayOwn && entries.table.now() <= (untilMs ?? Infinity)
+    if (isOld || !mayCount()) return this.#reply(to, id, [])
     // Another member may have counted these keys while this one was paused.
-    void entries.afterWait(isFresh => this.#reply(to, id, isFresh && this.mayOwn ? hits : []))
+    void entries.afterWait(isFresh => this.#reply(to, id, isFresh && mayCount() ? hits : []))
   }
 
   /** Without hits, the reply is a refusal. It follows the rows, so a hit that is answered is on the asking member too. */
   #reply(to: Member, id: number, hits: readonly Hit[]): void {
-    const { outbox, link } = this.#deps.entries.shared
+    const { outbox, link, table } = this.#deps.entries.shared
     const body: number[] = []
     for (const hit of hits) body.push(...this.count(hit))
     // The next owner needs all rows first.
     if (hits.length === 0) outbox.flush()
     else outbox.sendAhead(to.id)
-    link.tell(to.id, { kind: 'reply', id, body })
+    link.tell(to.id, { kind: 'reply', id, body, timeMs: table.now() })
   }
 
-  #replied(id: number, body: readonly unknown[], from: Member): void {
+  #replied(id: number, body: readonly unknown[], ownerMs: number | undefined, from: Member): void {
     const request = this.#sent.get(id)
+    this.#deadlines.get(from.id)?.replied(request?.sentMs ?? -Infinity, ownerMs, this.#deps.entries.table.now())
     if (request?.owner.id !== from.id) return
     const states = body.length === 0 ? undefined : decodeStates(body, request.hits.length)
     this.#finish(id)
     this.#sending.renew()
-    if (states === undefined) this.#reroute(request)
+    if (states === undefined) this.#reroute(request, (ownerMs ?? 0) > request.ownerUntilMs)
     else for (const [at, hit] of request.hits.entries()) if (!hit.isOver) hit.resolve(states[at]!)
   }
 
@@ -214,25 +263,29 @@ export class ExactHits implements RequestListener {
     this.#hold = undefined
   }
 
-  /** The owner has certainly not counted these hits. */
-  #reroute({ owner, hits }: Request): void {
-    for (const hit of hits) if (!hit.isOver) this.#route({ ...hit, refused: [...hit.refused, owner.id], ageMs: 0 })
+  /** The owner has certainly not counted these hits. If they were only late, it runs again, and keeps those that can wait. */
+  #reroute({ owner, hits }: Request, isLate = false): void {
+    for (const hit of hits.filter(one => !one.isOver)) {
+      const stays = isLate && hit.wasLate !== true && (!hit.mayRepeat || hit.ageMs <= RETRY_WITHIN_MS)
+      this.#routeAgain(stays ? { ...hit, wasLate: true } : { ...hit, refused: [...hit.refused, owner.id], ageMs: 0 })
+    }
   }
 
   /** The owner may have counted this hit. */
   #giveUp(hit: PendingHit, owner: Member, repeats: boolean): void {
     if (hit.isOver) return
-    if (repeats) this.#route({ ...hit, refused: [...hit.refused, owner.id] })
+    if (repeats) this.#routeAgain({ ...hit, refused: [...hit.refused, owner.id] })
     else hit.reject(this.#deps.unavailable(owner))
     hit.isOver = true
   }
 
   #check(id: number, request: Request): void {
-    const { peers } = this.#deps.entries.shared
+    const { peers, table } = this.#deps.entries.shared
     const { owner, hits } = request
     request.ageMs += CHECK_MS
     if (request.ageMs > SUSPECT_MS) peers.ask(owner, TIMEOUT_MS / 3)
-    const hasMoved = peers.isSilent(owner.id) || request.ageMs >= SILENT_MS
+    const mayStillCount = table.now() < request.untilMs + REPLY_MS
+    const hasMoved = !mayStillCount && (peers.isSilent(owner.id) || request.ageMs >= SILENT_MS)
     for (const hit of hits) {
       hit.ageMs += CHECK_MS
       if (hit.ageMs >= TIMEOUT_MS) this.#giveUp(hit, owner, false)

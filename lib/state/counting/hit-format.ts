@@ -9,23 +9,35 @@ const STATE_FIELDS = 4
 /** A hit has the place of its kind in this list. 0 stands for an aligned window. */
 const KINDS = [undefined, 'get', 'add', 'set', 'delete'] as const
 const IS_ALIGNED = 8
+/** In place of the length of a block, in a hit without a limit. Members up to 0.6.0 do not read that field then. */
+const STOPS_AT_ZERO = 1
 
 /** One call that a member asks the owner of its key to count. */
 export interface Hit {
   readonly key: string
   readonly by: number
   readonly operation: Operation
+  /** Whether it is a refund that does nothing unless the key has a hit. */
+  readonly stopsAtZero?: boolean | undefined
 }
 
 /** The body of a request. */
 export function encodeHits(hits: readonly Hit[]): unknown[] {
   const body: unknown[] = []
-  for (const { key, by, operation } of hits) {
-    if (typeof operation === 'number') body.push(key, by, 0, operation, null, null)
+  for (const { key, by, operation, stopsAtZero } of hits) {
+    const flag = stopsAtZero === true ? STOPS_AT_ZERO : null
+    if (typeof operation === 'number') body.push(key, by, 0, operation, null, flag)
     else {
       const { kind, ms = 0, isAligned, block } = operation
       const code = KINDS.indexOf(kind) + (isAligned === true ? IS_ALIGNED : 0)
-      body.push(key, by, code, ms, block === undefined ? null : Number(block.limit), block?.ms ?? null)
+      body.push(
+        key,
+        by,
+        code,
+        ms,
+        block === undefined ? null : Number(block.limit),
+        block === undefined ? flag : (block.ms ?? null),
+      )
     }
   }
   return body
@@ -47,7 +59,12 @@ export function decodeHits(body: readonly unknown[]): Hit[] {
     } catch (error) {
       throw error instanceof InvalidOptionError ? malformed() : error
     }
-    hits.push({ key, by: by as number, operation })
+    hits.push({
+      key,
+      by: by as number,
+      operation,
+      ...(limit === null && blockMs === STOPS_AT_ZERO && { stopsAtZero: true }),
+    })
   }
   return hits
 }

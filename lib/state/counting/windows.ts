@@ -64,3 +64,8 @@ export function endAfter(startMs: number, ms: number): number {
   const endMs = startMs + Math.ceil(ms || 1)
   return endMs > END_MAX ? Infinity : endMs
 }
+
+/** The operation that reads the count which another one changes. */
+export function readOf(operation: Operation): Operation {
+  return typeof operation === 'number' ? operation : { kind: 'get' }
+}

@@ -42,8 +42,13 @@ export type TableMessage =
   | { readonly kind: 'chunk'; readonly id: number; readonly chunk: Chunk }
   /** The sender has closed the table. */
   | { readonly kind: 'bye' }
-  /** For the user of the table, which validates the body. */
-  | { readonly kind: 'request' | 'reply'; readonly id: number; readonly body: readonly unknown[] }
+  /** For the user of the table, which validates the body. `timeMs`, on the responder's clock: a deadline, or the time of a reply. */
+  | {
+      readonly kind: 'request' | 'reply'
+      readonly id: number
+      readonly body: readonly unknown[]
+      readonly timeMs?: number
+    }
   /** Begins a snapshot file. `folders`: the other folders that had the table. */
   | { readonly kind: 'snapshot'; readonly seen: VersionVector; readonly folders: readonly string[] }
 
@@ -76,7 +81,7 @@ export function decodeTableMessage(payload: Uint8Array): TableMessage {
   switch (kind) {
     case 'request':
     case 'reply':
-      return { kind, id: whole(first), body: list(second) }
+      return { kind, id: whole(first), body: list(second), ...(Number.isFinite(third) && { timeMs: third as number }) }
     case 'ask':
     case 'state':
       return { kind, round: whole(first), state: stateOf(fields.slice(1)) }
@@ -112,7 +117,7 @@ function fieldsOf(message: Exclude<TableMessage, { kind: 'writes' }>): unknown[]
   switch (message.kind) {
     case 'request':
     case 'reply':
-      return [message.id, message.body]
+      return [message.id, message.body, ...(message.timeMs === undefined ? [] : [message.timeMs])]
     case 'ask':
     case 'state': {
       const { seen, isReady, isFresh, checksum, folder } = message.state

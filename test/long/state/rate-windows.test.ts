@@ -1,11 +1,11 @@
+import { setImmediate } from 'node:timers/promises'
 import test from 'ava'
-import sinon from 'sinon'
 import type { Cluster } from '../../../lib/index.js'
-import { CountUnavailableError } from '../../../lib/state/counters.js'
+import { entriesOf } from '../../../lib/state/entries/entries.js'
 import { ThrottlerStorageTribeline } from '../../../lib/state/nestjs-throttler.js'
 import { RateLimitStore } from '../../../lib/state/rate-limit.js'
 import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
-import { StoreCounters } from '../../../lib/state/store-counters.js'
+import { nestServer } from '../../helpers/nest-server.js'
 import { StateGroup } from '../../helpers/state-group.js'
 
 const KEYS = Array.from({ length: 20 }, (_, n) => `user${n}`)
@@ -51,7 +51,7 @@ for (const exact of [true, false]) {
   })
 }
 
-test('exact hits survive a new member that stalls or dies, and an unavailable count has status 503', async t => {
+test('exact hits survive a new member that stalls or dies', async t => {
   const group = new StateGroup()
   const [store] = (await group.inOrder('a', 'b')).map(cluster => new ThrottlerStorageTribeline({ cluster }))
   const [aligned] = ['a', 'b'].map(name => new RateLimitStore({ cluster: group.node(name), exact: true }))
@@ -69,10 +69,25 @@ test('exact hits survive a new member that stalls or dies, and an unavailable co
     )
   group.crash('b')
   t.deepEqual(await forAll(group, statusOf), [200])
-  const step = sinon.stub(StoreCounters.prototype, 'step').rejects(new CountUnavailableError('a'))
-  const refused = statusOf('ann')
-  step.restore()
-  t.is(await refused, 503)
+})
+
+test('NestJS responds with 503 if one owner after the other hangs', async t => {
+  const group = new StateGroup()
+  const names = ['a', 'b', 'c', 'd']
+  const [store] = (await group.inOrder(...names, 'client'))
+    .reverse()
+    .map(cluster => new ThrottlerStorageTribeline({ cluster }))
+  const url = await nestServer(t, store!)
+  await group.run(2_000)
+  for (const name of names) {
+    // Each process stops at the moment at which the hit reaches it.
+    const { requests } = entriesOf(group.node(name).counters('throttler')).shared
+    requests!.receive = () => group.pause(name)
+  }
+  let status: number | undefined
+  void fetch(url).then(response => (status = response.status))
+  while (status === undefined) await Promise.all([group.run(10), setImmediate()])
+  t.is(status, 503)
 })
 
 for (const stop of ['drain', 'kill']) {

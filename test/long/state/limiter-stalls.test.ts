@@ -1,0 +1,123 @@
+import test from 'ava'
+import type { Cluster } from '../../../lib/index.js'
+import { entriesOf } from '../../../lib/state/entries/entries.js'
+import { RateLimitStore } from '../../../lib/state/rate-limit.js'
+import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
+import { SimRandom } from '../../../lib/testing/sim-random.js'
+import { SEED, seeds } from '../../helpers/seed.js'
+import { StateGroup } from '../../helpers/state-group.js'
+
+const network = { quality: { minDelayMs: 1, maxDelayMs: 1 }, limits: { windowBytes: 50_000, splitting: 0 } }
+const KEYS = Array.from({ length: 12 }, (_, at) => `visitor ${at}`)
+const DIRECT = { windowMs: 3_600_000, window: 'first-hit', exact: true } as const
+const limiterOf = (cluster: Cluster) => new RateLimiterTribeline({ cluster, points: 1_000, duration: 3_600 })
+
+async function threeMembers(seed = SEED) {
+  const group = new StateGroup({ seed, network, open: cluster => ['rlflx', 'rl:'].map(name => cluster.counters(name)) })
+  const members = await group.inOrder('a', 'b', 'c')
+  await group.run(2_000)
+  const forAll = <T>(call: (key: string) => Promise<T>): Promise<T[]> =>
+    group.within(1_500, Promise.all(KEYS.map(call)))
+  return { group, members, forAll }
+}
+
+/** Sends hits to `a` and `b` while `c` stalls, and returns what went wrong. */
+async function historyWith(stallMs: number, seed: number): Promise<string[]> {
+  const { group, members, forAll } = await threeMembers(seed)
+  const random = new SimRandom(seed).fork(String(stallMs))
+  const below = (max: number): number => random.uint32() % max
+  const limiters = members.map(limiterOf)
+  const counters = members[0].counters('rlflx')
+  // After two groups have merged, their clocks can differ by seconds.
+  const { table } = entriesOf(members[2].counters('rlflx'))
+  const [{ now }, skewMs] = [table, [0, 0, -3_000, 3_000][below(4)]!]
+  Object.assign(table, { now: () => now() + skewMs })
+  for (const limiter of limiters) await forAll(key => limiter.get(key))
+  const problems: string[] = []
+  const made = new Map<string, number>()
+  const note = (key: string): void => void made.set(key, (made.get(key) ?? 0) + 1)
+  const calls: Promise<unknown>[] = []
+  const [startMs, gapMs] = [group.sim.now, [30, 150, 500][below(3)]!]
+  group.pause('c')
+  group.sim.schedule(stallMs, 'resume', 'c', () => group.resume('c'))
+  for (; group.sim.now < startMs + stallMs + 500; await group.run(1 + below(gapMs))) {
+    const [key, atMs] = [KEYS[below(KEYS.length)]!, group.sim.now]
+    note(`rlflx:${key}`)
+    calls.push(
+      limiters[below(2)]!.consume(key).then(() => group.sim.now - atMs > 1_500 && problems.push(`${key} was slow`)),
+    )
+    // Other traffic makes the channel notice the silence earlier than the hits would.
+    if (below(2) === 0) void members[0].map('other').setAcked(key, 1, { copies: 'all' })
+    if (below(4) > 0) continue
+    const failed = (): unknown => stallMs < 2_500 && problems.push('a direct add has failed')
+    calls.push(counters.add(key, 1, DIRECT).then(() => note(key), failed))
+  }
+  await group.within(4_000, Promise.all(calls))
+  await group.run(5_000)
+  for (const [key, hits] of made) {
+    const { count } = counters.get(key, DIRECT)
+    if (count !== hits) problems.push(`${key} has ${count} of ${hits} hits`)
+  }
+  return problems.map(problem => `stall of ${stallMs} ms, seed ${seed}: ${problem}`)
+}
+
+test('each hit counts once and succeeds within 1.5 s, however long its owner stalls', async t => {
+  // Eight seeds in a row have every length from 0.1 to 12 s, and every 20 ms around the timeouts.
+  const lengthsMs = [...Array(120).keys()]
+    .map(at => 100 + 100 * at)
+    .concat([...Array(56).keys()].map(at => 910 + 20 * at))
+  for (const seed of seeds(8))
+    for (const stallMs of lengthsMs.filter((_, at) => at % 8 === seed % 8))
+      t.deepEqual(await historyWith(stallMs, seed), [])
+})
+
+for (const delayMs of [1_300, 2_000, 2_800, 6_000]) {
+  test(`a delete that arrives ${delayMs} ms late does not remove a newer block`, async t => {
+    const { group, members, forAll } = await threeMembers()
+    const limiter = limiterOf(members[0])
+    group.cut(['a'], ['c'])
+    group.sim.schedule(delayMs, 'heal', 'network', () => group.heal())
+    await forAll(key => limiter.delete(key))
+    await forAll(key => limiterOf(members[1]).block(key, 900))
+    await group.run(15_000)
+    t.deepEqual(new Set((await forAll(key => limiter.get(key))).map(one => one?.consumedPoints)), new Set([1_001]))
+  })
+}
+
+test('a delete that goes to the next owner removes an older block, but not one from while it waited', async t => {
+  const { group, members, forAll } = await threeMembers()
+  const [ofA, ofB] = [limiterOf(members[0]), limiterOf(members[1])]
+  await forAll(key => ofB.block(`old ${key}`, 900))
+  await group.run(100)
+  group.cut(['a'], ['c'])
+  const deleted = Promise.all(KEYS.flatMap(key => [ofA.delete(key), ofA.delete(`old ${key}`)]))
+  await group.run(100)
+  await forAll(key => ofB.block(key, 900))
+  await group.within(1_500, deleted)
+  group.heal()
+  await group.run(10_000)
+  t.false((await forAll(key => ofB.get(key))).includes(null))
+  t.deepEqual(new Set(await forAll(key => ofB.get(`old ${key}`))), new Set([null]))
+})
+
+for (const window of ['aligned', 'first-hit'] as const) {
+  test(`${window}: a hit follows an earlier refund, which never makes a credit`, async t => {
+    const { group, members, forAll } = await threeMembers()
+    const store = new RateLimitStore({ cluster: members[0], exact: true, window })
+    store.init({ windowMs: 366 * 86_400_000 })
+    const hitAfter = (refunds: number) => async (key: string) => {
+      for (let made = 0; made < refunds; made++) void store.decrement(key)
+      return (await store.increment(key)).totalHits
+    }
+    for (const [refunds, count] of [
+      [1, 1],
+      [0, 2],
+      [1, 2],
+      [5, 1],
+      [0, 2],
+    ] as const)
+      t.deepEqual(new Set(await forAll(hitAfter(refunds))), new Set([count]))
+    group.pause('c')
+    await t.notThrowsAsync(forAll(hitAfter(1)), 'it does not wait for the timeout of a refund')
+  })
+}
