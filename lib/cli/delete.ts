@@ -2,7 +2,7 @@ import { countOf, numberOf } from '../admin/figures.js'
 import { clearKeys, deleteKeys, type KeyChange, type KeyDeletion, sumOf } from '../admin/keys/key-admin.js'
 import { KEYS_MAX, NAME_LENGTH_MAX, unitOf } from '../admin/keys/key-requests.js'
 import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
-import { ambiguityOf, connectedFor, givenName, NAME_FLAGS, noMatch, noSuchKey } from './key-flags.js'
+import { ambiguityOf, connectedFor, givenName, NAME_FLAGS, noMatch, noSuchKey, skippedKeys } from './key-flags.js'
 import { keysFromInput } from './key-input.js'
 import { keyIn } from './key-text.js'
 import { RemoteTask } from './remote-task.js'
@@ -116,6 +116,7 @@ async function deleteAll(call: Call<Values<typeof CLEAR_FLAGS>>): Promise<ExitCo
     const cleared = clearKeys(admin, givenName(call), match === undefined ? {} : { match }, task)
     const change = await task.watch(admin, cleared, done => `Deleted ${countOf(done, 'key')}`)
     if (match !== undefined && change.deleted === 0) call.terminal.warn(noMatch(change.name, match))
+    if (change.skipped !== undefined) call.terminal.warn(skippedKeys(change.skipped))
     return report(call, change, match === undefined ? unitOf(change.kind) : 'key')
   })
   return task.ended(code, 'to delete the keys')

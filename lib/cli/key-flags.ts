@@ -1,3 +1,4 @@
+import { countOf } from '../admin/figures.js'
 import type { GivenName } from '../admin/keys/key-admin.js'
 import type { AmbiguousName } from '../admin/keys/key-requests.js'
 import { InvalidOptionError } from '../base/errors.js'
@@ -42,4 +43,10 @@ export function ambiguityOf(name: string, { key, exact }: AmbiguousName): string
 /** The notice that a pattern has found nothing. */
 export function noMatch(name: string, match: string): string {
   return `No key of ${printable(name)} matches ${keyText(match)}`
+}
+
+/** Explains `KeyList.skipped`. */
+export function skippedKeys(count: number): string {
+  const remedy = "To include such keys, begin the pattern with that text, as in 'users::*'"
+  return `Skipped ${countOf(count, 'key')}, because the text before "::" may be a namespace of Keyv 6. ${remedy}`
 }

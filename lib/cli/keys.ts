@@ -6,7 +6,7 @@ import { realtimeReportsOf, sharedReportsOf } from '../admin/shared-report.js'
 import type { KeyFacts, KeyKind } from '../state/named-keys.js'
 import { wholeNumberOf } from './arguments.js'
 import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
-import { ambiguityOf, connectedFor, givenName, NAME_FLAGS, noMatch, noSuchKey } from './key-flags.js'
+import { ambiguityOf, connectedFor, givenName, NAME_FLAGS, noMatch, noSuchKey, skippedKeys } from './key-flags.js'
 import { keyIn, keyText, valueText } from './key-text.js'
 import { SHARED_COLUMNS } from './status.js'
 import { type Column, tableOf } from './table.js'
@@ -79,6 +79,7 @@ function printKeys({ values, terminal }: Call<Values<typeof FLAGS>>, found: KeyL
     terminal.print(tableOf([...factColumns(kind), key], keys, terminal, Infinity).join('\n'))
   }
   if (keys.length === 0) terminal.warn(values.match === undefined ? 'No key was found' : noMatch(name, values.match))
+  if (found.skipped !== undefined) terminal.warn(skippedKeys(found.skipped))
   if (more)
     terminal.warn(
       `There are more: raise --limit${values.list === true || values.largest === true ? '' : ', or use --list'}`,

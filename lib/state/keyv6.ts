@@ -2,14 +2,16 @@
  * Batches for Keyv 6. It would pass namespaces on to a store with all its methods, `hasMany` included. But two Keyvs could then no longer
  * share a store, and the stored keys would change. So the store keeps its keys, and gets only what saves round trips.
  */
+import type { EventEmitter } from 'node:events'
+import { MessageTooLargeError } from '../base/errors.js'
 import { nextTurn } from '../base/runtime/node-clock.js'
 import { inSlices } from './sync/slices.js'
 
 /** So many writes share a round trip. */
 const BATCH_KEYS = 500
 
-interface Store {
-  set(key: string, value: unknown, ttl?: number): Promise<void>
+interface Store extends Pick<EventEmitter, 'rawListeners'> {
+  set(key: string, value: unknown, ttl?: number): Promise<unknown>
   delete(key: string): Promise<boolean>
   iterator(): AsyncGenerator<[string, unknown], void>
 }
@@ -18,7 +20,8 @@ interface Store {
 export function serveKeyv6(prototype: Store): void {
   Object.defineProperty(prototype, 'capabilities', {
     get(this: Store): undefined {
-      if (this !== prototype && !('setMany' in this)) Object.assign(this, batchesOf(this), namespaceClearOf(this))
+      if (this !== prototype && !('setMany' in this))
+        Object.assign(this, batchesOf(this), lenientSetOf(this), namespaceClearOf(this))
     },
   })
 }
@@ -26,8 +29,31 @@ export function serveKeyv6(prototype: Store): void {
 function batchesOf(store: Store): object {
   return {
     setMany: (entries: readonly { key: string; value: unknown; ttl?: number }[]) =>
-      resultsOf(entries, ({ key, value, ttl }) => store.set(key, value, ttl).then(() => true)),
+      resultsOf(entries, ({ key, value, ttl }) => store.set(key, value, ttl).then(result => result !== false)),
     deleteMany: (keys: readonly string[]) => resultsOf(keys, key => store.delete(key)),
+  }
+}
+
+/**
+ * Keyv 6 throws an error that has no listener, so one large page would fail its request. Its `set` returns false instead, and the
+ * listeners still get the error. A direct call of the store is recognized by its value, and rejects.
+ */
+function lenientSetOf(store: Store): Pick<Store, 'set'> {
+  const set = store.set.bind(store)
+  return {
+    set: (key, value, ttl) =>
+      set(key, value, ttl).catch(error => {
+        const isOfKeyv = typeof value === 'string' && value.startsWith('{"value":')
+        if (!(error instanceof MessageTooLargeError && isOfKeyv)) throw error
+        for (const listener of store.rawListeners('error')) {
+          try {
+            listener.call(store, error)
+          } catch (thrown) {
+            if (thrown !== error) throw thrown
+          }
+        }
+        return false
+      }),
   }
 }
 

@@ -41,6 +41,8 @@ export interface KeyList extends Named {
   readonly keys: readonly ListedKey[]
   /** Whether there are more keys than the listed ones. */
   readonly more: boolean
+  /** How many further keys would match if the text before their `::` were no namespace of Keyv 6. Missing if there are none. */
+  readonly skipped?: number
 }
 
 /** The content of a key. */
@@ -61,6 +63,8 @@ export interface KeyChange extends Named {
   readonly confirmed: boolean
   /** Why it is not confirmed, as plain sentences. */
   readonly problems: readonly string[]
+  /** See {@link KeyList.skipped}. */
+  readonly skipped?: number
 }
 
 /** What a delete has done. */
@@ -90,7 +94,9 @@ export async function findKeys(service: AdminService, given: GivenName, filter: 
   const [member, first] = await askOne(service, holders, 'findKeys', query)
   const seen = new Set<string>()
   let keys: ListedKey[] = []
+  let skipped = 0
   for (let page = first; ; ) {
+    skipped += page.skipped ?? 0
     keys.push(...page.keys.filter(key => !seen.has(exactNameOf(key))))
     for (const key of page.keys) seen.add(exactNameOf(key))
     if (filter.largest === true) keys = keys.sort(bySize).slice(0, limit + 1)
@@ -99,7 +105,7 @@ export async function findKeys(service: AdminService, given: GivenName, filter: 
     // Each copy has its own order of rows.
     page = (await askOne(service, [member], 'findKeys', { ...query, from: page.next }))[1]
   }
-  return { ...named, keys: keys.slice(0, limit), more: keys.length > limit }
+  return { ...named, keys: keys.slice(0, limit), more: keys.length > limit, ...(skipped > 0 && { skipped }) }
 }
 
 /** Reads a key in one member's copy. */
@@ -279,7 +285,7 @@ function noSuchName(what: string, statuses: Statuses): NoSuchName {
 function changeOf(
   named: Named,
   actor: Member,
-  { count, confirmedBy, behind, isStored }: ChangeAnswer,
+  { count, confirmedBy, behind, isStored, skipped }: ChangeAnswer,
   holders: readonly Member[],
   statuses: Statuses,
 ): KeyChange {
@@ -299,5 +305,11 @@ function changeOf(
     ...Array.from(new Set(missing), name => `${name} is missing, so it has not confirmed it`),
     ...(isStored ? [] : [`${actor.name} could not store it on its disk, so a restart of all members can undo it`]),
   ]
-  return { ...named, deleted: count, confirmed: problems.length === 0, problems }
+  return {
+    ...named,
+    deleted: count,
+    confirmed: problems.length === 0,
+    problems,
+    ...(skipped !== undefined && { skipped }),
+  }
 }

@@ -56,6 +56,8 @@ export interface ChangeAnswer {
   readonly behind: readonly string[]
   /** False if `persist` applies, and the change is not in the folder. */
   readonly isStored: boolean
+  /** See `KeyList.skipped`. */
+  readonly skipped?: number
 }
 
 /** The requests about keys and messages; see `AdminQuestions`. */
@@ -65,7 +67,7 @@ export interface KeyQuestions {
   /** One page of keys, from the row `from` on. `next` is missing in the last page. */
   findKeys: {
     readonly ask: KeysName & KeyFilter & { readonly from?: number }
-    readonly answer: { readonly keys: readonly ListedKey[]; readonly next?: number }
+    readonly answer: { readonly keys: readonly ListedKey[]; readonly next?: number; readonly skipped?: number }
   }
   /** The content of a key. Empty if it does not exist. */
   readKey: {

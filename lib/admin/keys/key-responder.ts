@@ -55,11 +55,11 @@ export class KeyResponder {
   }: Ask<'findKeys'>): Answer<'findKeys'> {
     const named = await this.#open(name)
     const page = new KeyPage(limit, largest)
-    const next = await this.#scan(named, match, from, stored => {
+    const { next, skipped } = await this.#scan(named, match, from, stored => {
       page.add(named, stored)
       return !page.isFull
     })
-    return { keys: page.keys(), ...(next !== undefined && { next }) }
+    return { keys: page.keys(), ...(next !== undefined && { next }), ...(skipped > 0 && { skipped }) }
   }
 
   /**
@@ -71,20 +71,22 @@ export class KeyResponder {
     match: string,
     from: number,
     visit: (stored: string) => boolean,
-  ): Promise<number | undefined> {
+  ): Promise<{ readonly next: number | undefined; readonly skipped: number }> {
     const { clock } = this.#deps
-    const matches = names.matcherOf(match)
+    const [matches, isAmbiguous] = [names.matcherOf(match), names.ambiguityOf(match)]
+    let skipped = 0
     const startMs = clock.monotonic()
     let [row, turnMs, hasRoom] = [from, startMs, true]
     for (; row < table.rows.top && hasRoom && turnMs - startMs < PAGE_MS; row++) {
       const stored = table.isLive(row) ? keyAt(row) : undefined
       if (stored !== undefined && matches(stored)) hasRoom = visit(stored)
+      else if (stored !== undefined && isAmbiguous(stored)) skipped++
       const isStepOver = row % STEP_ROWS === 0 || (stored?.length ?? 0) > 1_000
       if (!isStepOver || clock.monotonic() - turnMs < TURN_MS) continue
       await endOfTurn(clock)
       turnMs = clock.monotonic()
     }
-    return row < table.rows.top ? row : undefined
+    return { next: row < table.rows.top ? row : undefined, skipped }
   }
 
   async read({ key, ...name }: Ask<'readKey'>): Answer<'readKey'> {
@@ -121,13 +123,13 @@ export class KeyResponder {
     const remove = removerOf(named)
     if (match !== undefined) {
       const progress = { done: 0, share: 0 }
-      await tasks.run(
+      const skipped = await tasks.run(
         task,
         () => progress,
         () => this.#deleteMatching(named, match, remove, progress),
       )
       log.noteDeletes(progress.done, titleOf(name))
-      return await confirmed(named, progress.done)
+      return { ...(await confirmed(named, progress.done)), ...(skipped > 0 && { skipped }) }
     }
     // Another command may have hidden them.
     const count = entries.size + entries.table.hidden
@@ -145,25 +147,29 @@ export class KeyResponder {
     return true
   }
 
-  /** Each batch waits for its acknowledgements, so that the other members keep up. */
+  /** Each batch waits for its acknowledgements, so that the other members keep up. Returns the number of skipped keys. */
   async #deleteMatching(
     named: NamedKeys,
     match: string,
     remove: Remove,
     progress: { done: number; share: number },
-  ): Promise<void> {
+  ): Promise<number> {
+    let skipped = 0
     for (let from: number | undefined = 0; from !== undefined; ) {
       const batch = new Set<string>()
-      from = await this.#scan(named, match, from, stored => {
+      const page = await this.#scan(named, match, from, stored => {
         // A counter that has been reset keeps its rows for a while.
         if (named.describe(stored).length > 0) batch.add(stored)
         return batch.size < BATCH_KEYS
       })
+      from = page.next
+      skipped += page.skipped
       progress.done += batch.size
       progress.share = from === undefined ? 1 : from / named.entries.table.rows.top
       await Promise.all(Array.from(batch, remove))
       await endOfTurn(this.#deps.clock)
     }
+    return skipped
   }
 
   /** A copy that lacks writes would report existing keys as absent. */

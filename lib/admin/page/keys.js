@@ -103,8 +103,13 @@ async function find() {
     const request = { kind, name, match, largest: fields.has('largest') }
     let list = await ask('api/find-keys', request)
     // A substring never matches a namespace, so the term may be the beginning of a full name.
-    if (list.keys.length === 0 && term !== '' && match !== term)
-      list = await ask('api/find-keys', { ...request, match: `${match.slice(1, -1)}${term.includes(':') ? '' : ':'}*` })
+    if (list.keys.length === 0 && term !== '' && match !== term) {
+      const byName = await ask('api/find-keys', {
+        ...request,
+        match: `${match.slice(1, -1)}${term.includes(':') ? '' : ':'}*`,
+      })
+      if (byName.keys.length > 0) list = byName
+    }
     if (search === searches) showKeys(list)
   } catch (error) {
     if (search === searches) say(messageOf(error), true)
@@ -122,9 +127,10 @@ function spellingOf({ key, exact }) {
 
 /** @param {KeyList} list */
 function showKeys(list) {
-  const { kind, keys, more } = list
+  const { kind, keys, more, skipped } = list
+  const hint = skipped ? `. Skipped ${skipped} with a match before "::". To find those, begin with that namespace` : ''
   const { size } = new Set(keys.map(spellingOf))
-  say(`${size === 1 ? 'One key' : `${size || 'No'} keys`}${more ? '. There are more' : ''}`)
+  say(`${size === 1 ? 'One key' : `${size || 'No'} keys`}${more ? '. There are more' : ''}${hint}`)
   const title = kind === 'map' ? 'Size' : kind === 'counters' ? 'Count' : 'Entries'
   part('keys-size').textContent = title
   part('keys-table').hidden = keys.length === 0

@@ -2,6 +2,14 @@ import { globOf, literalStartOf } from '../../base/glob.js'
 
 /** What a Keyv store puts before each key: its namespace as a JSON string. */
 const KEYV_HEAD = /^"(?:[^"\\]|\\.){0,256}"/
+/** Before `::`, these show a path or a URL. */
+const URL_SIGNS = /^\/|:\/\/|[?=[]/
+/** The groups of an IPv6 address before its `::`, in the ranges that are in use. */
+const ADDRESS_START =
+  /(?<![\da-z])(?:fe80|f[cdf][\da-f]{2}|64:ff9b|(?:[23][\da-f]{3}|f[c-f][\da-f]{2})(?::[\da-f]{1,4}){1,6})$/i
+const ADDRESS_END = /^[\da-f]{0,4}(?![\da-z])/i
+/** An address that begins with `::`, together with the separator before it. */
+const SHORT_ADDRESS = /^(?:.:|[-_./|@#, ])::(?:1(?![\da-z])|ffff:|\/\d)/i
 const PREFIX_LENGTH_MAX = 256
 /** Some applications make a store with a new prefix for each visitor. Names work without knowing those. */
 const PREFIXES_MAX = 1_000
@@ -68,7 +76,8 @@ export class KeyNames {
     if (pattern === '*') return () => true
     const [matches, literal, omitted] = [globOf(pattern), literalStartOf(pattern), this.#omitted]
     // Such a pattern must not find the keys of other prefixes.
-    const selectsPrefix = this.#knownPrefixIn(literal) !== undefined || (this.isKeyv && literal.includes('::'))
+    const selectsPrefix =
+      this.#knownPrefixIn(literal) !== undefined || (this.isKeyv && keyv6NamespaceOf(literal) !== '')
     const hasColon = literal.includes(':')
     return stored => {
       const full = this.#fullNameOf(stored)
@@ -78,6 +87,12 @@ export class KeyNames {
       if ((isOmitted ? literal.startsWith(prefix) : hasColon) && matches(full)) return true
       return (isOmitted || !selectsPrefix) && matches(full.slice(prefix.length))
     }
+  }
+
+  /** Returns a test for keys that the pattern would match, if the text before their `::` were not taken for a namespace. */
+  ambiguityOf(pattern: string): (stored: string) => boolean {
+    const matches = globOf(pattern)
+    return stored => this.isKeyv && stored.startsWith('""') && stored.includes('::') && matches(withNamespace(stored))
   }
 
   #fullNameOf(stored: string): string {
@@ -107,7 +122,17 @@ export class KeyNames {
 function namespaceOf(stored: string): string {
   const [head] = KEYV_HEAD.exec(stored) ?? []
   if (head !== '""') return head === undefined ? '' : `${head.slice(1, -1)}:`
-  return stored.includes('::') ? stored.slice(head.length, stored.indexOf('::') + 2) : ''
+  return keyv6NamespaceOf(stored.slice(head.length))
+}
+
+/** The text up to the first `::`, unless that belongs to a path, a URL or an IPv6 address. */
+function keyv6NamespaceOf(key: string): string {
+  const at = key.indexOf('::')
+  if (at < 1 || at > PREFIX_LENGTH_MAX) return ''
+  const before = key.slice(0, at)
+  const isAddress =
+    SHORT_ADDRESS.test(key.slice(at - 1)) || (ADDRESS_START.test(before) && ADDRESS_END.test(key.slice(at + 2)))
+  return isAddress || URL_SIGNS.test(before) ? '' : `${before}::`
 }
 
 /** `namespace:key`. Keyv 5 repeats the namespace in the key, unless its option `useKeyPrefix` is false. */

@@ -512,3 +512,13 @@ test('the blocks of the recipes for Fastify and better-auth can be found, and lo
   t.deepEqual(await site.keys('auth', '--match', '192.0.2.7*'), ['192.0.2.7|/sign-in'])
   t.is((await site.keys('auth')).length + (await site.keys('fastify')).length, 4)
 })
+
+test('a pattern finds IPv6 addresses, and reports the keys that it skips because of a possible namespace', async t => {
+  const site = new Site(cluster => new KeyvTribeline({ cluster, name: 'cache' }))
+  const [store] = await site.begin(['a'])
+  await site.done(Promise.all(['/geo/192.0.2.7', '/geo/2001:db8::7', 'users::ann'].map(key => store.set(key, 1))))
+  t.deepEqual(await site.keys('cache', '--match', '*2001:db8::7*'), ['/geo/2001:db8::7'])
+  t.like(await site.json('clear', 'cache', '--match', '/geo/*', '--yes'), { deleted: 2, skipped: undefined })
+  t.like(await site.json('clear', 'cache', '--match', 'u*', '--yes'), { deleted: 0, skipped: 1 })
+  t.regex(JSON.stringify(await site.cli('keys', 'cache', '--match', 'u*')), /Skipped 1 key/)
+})

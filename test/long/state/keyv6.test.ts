@@ -1,7 +1,10 @@
+import { promisify } from 'node:util'
+import { gunzip, gzip } from 'node:zlib'
 import test from 'ava'
 import Keyv5 from 'keyv'
 import Keyv from 'keyv6'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
+import { blocksOf } from '../../examples/manual-blocks.js'
 import { StateGroup } from '../../helpers/state-group.js'
 
 const ROUND_TRIP_MS = 20
@@ -42,7 +45,7 @@ test('a delete after an iteration still waits for the other members', async t =>
   t.deepEqual([keys.length, other.size], [3, 2])
 })
 
-test('one value that is too large fails its batch, but the others are stored', async t => {
+test('one value that is too large is reported, and the others of its batch are stored', async t => {
   const { store, other, inRoundTrips } = await twoMembers()
   const errors: { code: string }[] = []
   const cache = new Keyv({ store })
@@ -58,4 +61,66 @@ test('Keyv 5 gets one result from deleteMany, and runs its hooks in setMany', as
   cache.hooks.addHandler('preSet', () => void hooks++)
   await inRoundTrips(2, cache.setMany(ENTRIES.slice(0, 3)))
   t.deepEqual([hooks, await inRoundTrips(2, cache.deleteMany(['absent']))], [3, false])
+})
+
+const LARGE = 'x'.repeat(2_000_000)
+const recipeWith = (page: string, text: string): string =>
+  blocksOf('lib/docs/guides', page)
+    .find(({ code }) => code.includes(text))!
+    .code.replace(/^import .*/gm, '')
+
+for (const [version, Cache] of [
+  [5, Keyv5 as unknown as typeof Keyv],
+  [6, Keyv],
+] as const) {
+  test(`Keyv ${version}: a value that is too large removes the old one, and only a direct call rejects`, async t => {
+    const { store, other, inRoundTrips } = await twoMembers()
+    const cache = new Cache({ store })
+    await inRoundTrips(2, cache.set('page', 'old'))
+    t.deepEqual([await inRoundTrips(2, cache.set('page', LARGE, 1_000)), other.size], [false, 0])
+    t.deepEqual(
+      await inRoundTrips(
+        2,
+        cache.setMany([
+          { key: 'a', value: LARGE },
+          { key: 'b', value: 'small' },
+        ]),
+      ),
+      [false, true],
+    )
+    const codes: string[] = []
+    cache.on('error', ({ code }) => codes.push(code))
+    await inRoundTrips(2, cache.set('page', LARGE))
+    t.deepEqual(codes, ['MESSAGE_TOO_LARGE'])
+    await t.throwsAsync(inRoundTrips(2, store.set('page', LARGE, 1_000)), { code: 'MESSAGE_TOO_LARGE' })
+    if (version === 5)
+      await t.throwsAsync(inRoundTrips(2, Object.assign(cache, { throwOnErrors: true }).set('page', LARGE)))
+  })
+
+  test(`Keyv ${version}: the manual's compression stores a large object`, async t => {
+    const group = new StateGroup({ open: cluster => cluster.map('reports') })
+    const [cluster] = await group.inOrder('a')
+    await group.run(1_000)
+    const scope = { Keyv: Cache, KeyvTribeline, cluster, promisify, gzip, gunzip }
+    const recipe = recipeWith('caches.md', 'compression').replace(/^await .*/ms, 'return reports')
+    const reports: Keyv = new Function(...Object.keys(scope), recipe)(...Object.values(scope))
+    let isStored: boolean | undefined
+    void reports.set('year', { text: LARGE }).then(result => (isStored = result))
+    while (isStored === undefined) await Promise.all([group.run(1), promisify(setImmediate)()])
+    t.true(isStored && (await reports.get<{ text: string }>('year'))?.text === LARGE)
+  })
+}
+
+test("the manual's cache for NestJS lists whole keys, including those that a bare store has stored", async t => {
+  const group = new StateGroup()
+  const [getCluster] = await group.inOrder('a')
+  const scope = { Keyv: Keyv5, KeyvTribeline, getCluster, CacheModule: { register: (options: object) => options } }
+  const recipe = `${recipeWith('replacing-redis.md', 'CacheModule')}\nreturn cache.stores[0]`
+  const cache: Keyv5 = new Function(...Object.keys(scope), recipe)(...Object.values(scope))
+  // NestJS wraps a bare store in this way.
+  const earlier = new Keyv5({ store: new KeyvTribeline({ cluster: getCluster }), namespace: undefined as never })
+  await group.within(2_000, Promise.all([earlier.set('user:7:orders', 1), cache.set('/products', 2)]))
+  const entries = []
+  for await (const entry of cache.iterator!(undefined)) entries.push(entry)
+  t.deepEqual(Object.fromEntries(entries), { 'user:7:orders': 1, '/products': 2 })
 })

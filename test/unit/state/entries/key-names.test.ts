@@ -1,5 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
+import { globOf } from '../../../../lib/base/glob.js'
 import { KeyNames } from '../../../../lib/state/entries/key-names.js'
 
 function namesWith(isKeyv: boolean, prefixes: readonly string[]): KeyNames {
@@ -65,6 +66,9 @@ const MATCHES: readonly (readonly [
   [true, ['keyv'], '"users"users:ann', ['a*', 'users:*'], ['u*', 'keyv:*']],
   [true, ['app:users'], '"app:users"app:users:7', ['7', 'app:users:*'], ['app:*']],
   [true, [''], '""users::ann', ['a*', 'users:*', 'users::*'], ['u*', 'orders::*']],
+  [true, [''], '""app:feed::42', ['4*', 'app:feed::*'], ['a*']],
+  [true, [''], '""@shop/db::1', ['1', '@shop/db::*'], ['@*']],
+  [true, [''], '""geo::2001:db8::7', ['2001:db8::*', '*db8::7*', 'geo::*'], ['g*']],
   [true, ['keyv'], '"keyv"keyv:2001:db8::1', ['2001*', '2001:db8::*'], ['1']],
   [false, ['rlflx'], 'rlflx:ann', ['a*', 'rlflx:*'], ['r*']],
   [false, ['rlflx'], 'stopped:ann', ['a*', 'stopped:*'], ['s*']],
@@ -91,4 +95,25 @@ test('the known prefixes are bounded, and the keys of the others are still found
     names.keysOf('visitor4999:search', key => [key]),
     ['visitor4999:search'],
   )
+})
+
+test('keys without a namespace match like plain text, and any other key that would is reported', t => {
+  const names = namesWith(true, [''])
+  const text = fc.string({ unit: fc.constantFrom(...'ab1:/'), maxLength: 8 })
+  const address = fc.constantFrom('2001:db8::7', '2a02:810d:1::/56', 'fe80::1c2', 'fd00::2', '::1', '::ffff:192.0.2.7')
+  const plainKey = fc.oneof(
+    text.filter(key => !key.includes('::')),
+    fc.tuple(fc.constantFrom('/', 'https://', 'search?q='), text).map(parts => parts.join('')),
+    fc
+      .tuple(fc.constantFrom('', 'ip:', 'login_', 'GET /geo/'), address, fc.constantFrom('', ':ann'))
+      .map(parts => parts.join('')),
+  )
+  const edits = fc.array(fc.tuple(fc.nat(20), fc.nat(9), fc.constantFrom('*', '?', '')), { maxLength: 3 })
+  const property = fc.property(plainKey, fc.boolean(), edits, (plain, hasNamespace, changes) => {
+    const key = hasNamespace ? `users::${plain}` : plain
+    const pattern = changes.reduce((all, [at, length, by]) => all.slice(0, at) + by + all.slice(at + length), key)
+    const [isFound, isMeant] = [names.matcherOf(pattern)(`""${key}`), globOf(pattern)(key)]
+    return hasNamespace ? isFound || names.ambiguityOf(pattern)(`""${key}`) === isMeant : isFound === isMeant
+  })
+  t.notThrows(() => fc.assert(property, { numRuns: 2_000 }))
 })
