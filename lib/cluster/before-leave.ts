@@ -3,6 +3,8 @@ import type { Clock } from '../base/runtime/runtime.js'
 import { held } from '../base/runtime/time-limit.js'
 import { warn } from '../base/warnings.js'
 
+class Unfinished extends Error {}
+
 /** Runs a function of the application. Rejects if it fails or takes too long, and resolves early if the signal aborts. */
 export async function finishInTime(
   clock: Clock,
@@ -13,7 +15,7 @@ export async function finishInTime(
   let stop = (): void => {}
   const over = new Promise<void>((resolve, reject) => {
     const ms = Math.max(0, Math.round(timeoutMs))
-    const timer = clock.setTimer(ms, () => reject(new Error(`It has not finished within ${ms} ms`)))
+    const timer = clock.setTimer(ms, () => reject(new Unfinished(`It has not finished within ${ms} ms`)))
     stop = (): void => {
       timer.cancel()
       signal?.removeEventListener('abort', stop)
@@ -31,8 +33,10 @@ export async function finishInTime(
 
 /** Reports that the application's last work was cut short. The shutdown continues. */
 export function warnOfUnfinished(what: string, error: unknown): void {
-  const remedy = "If it needs more time, raise beforeLeaveTimeoutMs and your supervisor's timeout"
-  warn('TRIBELINE_BEFORE_LEAVE_FAILED', `${what} has failed during the graceful shutdown. ${remedy}. ${inspect(error)}`)
+  const remedy =
+    "By default, it shares its time with open requests and streams. Set beforeLeaveTimeoutMs and your supervisor's timeout"
+  const cause = error instanceof Unfinished ? `${error.message}. ${remedy}` : inspect(error)
+  warn('TRIBELINE_BEFORE_LEAVE_FAILED', `${what} has failed during the graceful shutdown: ${cause}`)
 }
 
 interface Offer {

@@ -81,25 +81,28 @@ async function drainAll(options: DrainOptions, hasLastWork: boolean): Promise<un
   const { graceMs, requestTimeoutMs } = resolveDrainOptions(options)
   const finished = promiseWithFulfil()
   let startMs = steadyMs()
-  const drains = [...slots.values()].map(slot => {
+  /** A shared cluster has a second slot if `drainOnSignal` was called on the cluster itself. */
+  const drains = new Map<Drainable, Promise<unknown>>()
+  const serveRequests = async (slot: Slot): Promise<void> => {
+    const cluster = await stopSlot(slot)
+    if (cluster === undefined || drains.has(cluster)) return
     const served = promiseWithFulfil()
     const beforeLeave = (): Promise<void> => {
       served.fulfil()
       return finished.promise
     }
-    const drained = stopSlot(slot).then(cluster => {
-      startMs = steadyMs()
-      return cluster?.drain(
-        hasLastWork ? { ...options, beforeLeave, beforeLeaveTimeoutMs: BEFORE_LEAVE_MAX_MS } : options,
-      )
-    })
-    return { drained, served: Promise.race([served.promise, drained]) }
-  })
-  await Promise.all(drains.map(({ served }) => served))
+    startMs = steadyMs()
+    drains.set(
+      cluster,
+      cluster.drain(hasLastWork ? { ...options, beforeLeave, beforeLeaveTimeoutMs: BEFORE_LEAVE_MAX_MS } : options),
+    )
+    await Promise.race([served.promise, drains.get(cluster)])
+  }
+  await Promise.all([...slots.values()].map(serveRequests))
   const leftMs = requestTimeoutMs - Math.max(0, steadyMs() - startMs - graceMs)
   if (hasLastWork) await finishLastWork(options, options.beforeLeaveTimeoutMs ?? leftMs)
   finished.fulfil()
-  return await Promise.all(drains.map(({ drained }) => drained))
+  return await Promise.all(drains.values())
 }
 
 /** The callbacks of Next.js come first, because they belong to the requests. */

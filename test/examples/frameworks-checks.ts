@@ -351,7 +351,7 @@ async function next(proxy = 'proxy.ts', bundler = 'turbopack', edits?: number): 
   const slow = textAt(two, '/slow')
   await until(() => two.output.includes('slow request began'))
   // This callback runs for 3 s beyond the grace period.
-  await textAt(two, '/mail?ms=8000')
+  await two.get('/mail?ms=8000')
   await Promise.all([stopsCleanly(two, group), saysDraining(two)])
   assert.equal(await slow, 'finished')
   assert.equal(await textAt(three, '/visits'), '101')
@@ -363,7 +363,7 @@ async function next(proxy = 'proxy.ts', bundler = 'turbopack', edits?: number): 
   await three.stop('SIGKILL')
   const four = await start(scripts.start)
   assert.equal(await visitor.nameAt(four), 'ann', 'after a kill of all servers')
-  await textAt(four, '/mail?ms=3000')
+  await four.get('/mail?ms=3000')
   assert.equal(await four.stop('SIGINT'), 0)
   for (const { output } of [two, four]) assert.match(output, /mail sent while draining/)
   for (const { output } of [two, three, four]) assert.doesNotMatch(output, /TRIBELINE_DISK/)

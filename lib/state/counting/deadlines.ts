@@ -1,5 +1,5 @@
 /** An owner that has not replied for this long may lose its keys, so it must not count the waiting hits any more. */
-const PATIENCE_MS = 1_100
+const PATIENCE_MS = 1_180
 /** Without any reply for this long, a request was lost, and says nothing about the owner. */
 const FORGET_MS = 3_000
 

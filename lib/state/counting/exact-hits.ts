@@ -22,9 +22,9 @@ const SUSPECT_MS = 200
 /** After this time the owner counts as silent for one request. A channel that was asleep notices it up to half a second later. */
 const SILENT_MS = 1_200
 /** The time for a reply that has left just before its deadline. */
-const REPLY_MS = 30
+const REPLY_MS = 20
 /** If an owner refuses a younger hit as late, there is time to ask it again. */
-const RETRY_WITHIN_MS = 200
+const RETRY_WITHIN_MS = 100
 /** Members up to 0.6.0 send no deadline. Their requests are refused if they have waited through a stall of this length. */
 const ABANDONED_MS = 2_000
 /** How long a request waits for a member that has its copy, and is not ready yet. */
@@ -100,11 +100,10 @@ export class ExactHits implements RequestListener {
     return this.#collected.size + this.#sent.size === 0
   }
 
-  /** `isOfLimiter`: counting it twice is better than failing its request. That never holds for a refund. */
+  /** `isOfLimiter`: the small risk of applying it twice is better than a failure, unless that could make a credit. */
   add({ key, by, operation, stopsAtZero }: Hit, isOfLimiter = false): Promise<WindowState> {
-    const mayRepeat = isOfLimiter && by >= 0
-    const isDelete = typeof operation === 'object' && operation.kind === 'delete'
-    const blockEndMs = isDelete && this.#deps.entries.fresh ? this.#deps.counts.blockEndOf(key) : undefined
+    const mayRepeat = isOfLimiter && (by >= 0 || stopsAtZero === true)
+    const blockEndMs = isKind(operation, 'delete') ? this.#knownBlockEndOf(key) : undefined
     return new Promise((resolve, reject) =>
       this.#route({ key, by, operation, stopsAtZero, blockEndMs, refused: [], mayRepeat, ageMs: 0, resolve, reject }),
     )
@@ -180,9 +179,18 @@ export class ExactHits implements RequestListener {
 
   /** An owner of 0.6.0 or earlier would take the count below zero. */
   #readFirst(hit: PendingHit): void {
-    const plain = { ...hit, stopsAtZero: false }
+    const plain = { ...hit, stopsAtZero: false, mayRepeat: false }
     const resolve = (state: WindowState): void => (state[0] > 0 ? this.#route(plain) : hit.resolve(state))
     this.#route({ ...plain, by: 0, operation: readOf(hit.operation), mayRepeat: true, resolve })
+  }
+
+  /** Undefined if this copy may lack an earlier block, which a `delete` must remove. */
+  #knownBlockEndOf(key: string): number | undefined {
+    const { entries, counts } = this.#deps
+    const setsKey = ({ hits }: Request): boolean => hits.some(hit => hit.key === key && isKind(hit.operation, 'set'))
+    const isKnown =
+      entries.isReady && entries.fresh && ![...this.#collected.values(), ...this.#sent.values()].some(setsKey)
+    return isKnown ? counts.blockEndOf(key) : undefined
   }
 
   /** A `delete` that has waited must not remove a block that has begun meanwhile. */
@@ -304,4 +312,8 @@ export class ExactHits implements RequestListener {
       this.#watch()
     })
   }
+}
+
+function isKind(operation: Hit['operation'], kind: 'set' | 'delete'): boolean {
+  return typeof operation === 'object' && operation.kind === kind
 }

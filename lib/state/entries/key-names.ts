@@ -3,13 +3,13 @@ import { globOf, literalStartOf } from '../../base/glob.js'
 /** What a Keyv store puts before each key: its namespace as a JSON string. */
 const KEYV_HEAD = /^"(?:[^"\\]|\\.){0,256}"/
 /** Before `::`, these show a path or a URL. */
-const URL_SIGNS = /^\/|:\/\/|[?=[]/
+const URL_SIGNS = /^\/|:\/\/|\?/
 /** The groups of an IPv6 address before its `::`, in the ranges that are in use. */
 const ADDRESS_START =
-  /(?<![\da-z])(?:fe80|f[cdf][\da-f]{2}|64:ff9b|(?:[23][\da-f]{3}|f[c-f][\da-f]{2})(?::[\da-f]{1,4}){1,6})$/i
+  /(?<![\da-z])(?:fe80|f[cdf][\da-f]{2}|64:ff9b|(?:200\d|(?:2[4-9a-f]|f[c-f])[\da-f]{2})(?::[\da-f]{1,4}){1,6})$/i
 const ADDRESS_END = /^[\da-f]{0,4}(?![\da-z])/i
-/** An address that begins with `::`, together with the separator before it. */
-const SHORT_ADDRESS = /^(?:.:|[-_./|@#, ])::(?:1(?![\da-z])|ffff:|\/\d)/i
+/** An address that begins with `::`, and the character before it. `users:::1` may as well be the key 1 of a namespace. */
+const SHORT_ADDRESS = /^(?:.:?::(?:ffff:|\/\d)|[/ []::1(?![\da-z]))/i
 const PREFIX_LENGTH_MAX = 256
 /** Some applications make a store with a new prefix for each visitor. Names work without knowing those. */
 const PREFIXES_MAX = 1_000

@@ -58,6 +58,7 @@ for (const [cleanup, reason] of [
 for (const signal of ['SIGTERM', 'SIGINT']) {
   test(`at ${signal}, beforeLeave runs once for all clusters, between the requests and the cleanup`, async t => {
     const result = await run(`const [own, other] = [await createCluster({ ...options, group: 'own' }), await shared()]
+      other.drainOnSignal()
       const say = step => console.log(step, own.state, other.state)
       own.drainOnSignal({ graceMs: 0, beforeLeave: () => delay(300).then(() => say('work')), cleanup: () => say('cleanup') })
       await serveOnce((req, res) => send('${signal}') && delay(300).then(() => res.end(say('request'))))`)

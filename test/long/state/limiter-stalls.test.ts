@@ -100,6 +100,14 @@ test('a delete that goes to the next owner removes an older block, but not one f
   t.deepEqual(new Set(await forAll(key => ofB.get(`old ${key}`))), new Set([null]))
 })
 
+test('a delete removes an earlier block of its own process, if both wait for a stalled owner', async t => {
+  const { group, members, forAll } = await threeMembers()
+  const limiter = limiterOf(members[0])
+  group.pause('c')
+  await forAll(key => Promise.all([limiter.block(key, 900), limiter.delete(key)]))
+  t.deepEqual(new Set(await forAll(key => limiter.get(key))), new Set([null]))
+})
+
 for (const window of ['aligned', 'first-hit'] as const) {
   test(`${window}: a hit follows an earlier refund, which never makes a credit`, async t => {
     const { group, members, forAll } = await threeMembers()
@@ -117,7 +125,8 @@ for (const window of ['aligned', 'first-hit'] as const) {
       [0, 2],
     ] as const)
       t.deepEqual(new Set(await forAll(hitAfter(refunds))), new Set([count]))
+    await group.run(100)
     group.pause('c')
-    await t.notThrowsAsync(forAll(hitAfter(1)), 'it does not wait for the timeout of a refund')
+    t.deepEqual(new Set(await forAll(hitAfter(1))), new Set([2]), 'the next owner takes both')
   })
 }

@@ -66,6 +66,8 @@ const MATCHES: readonly (readonly [
   [true, ['keyv'], '"users"users:ann', ['a*', 'users:*'], ['u*', 'keyv:*']],
   [true, ['app:users'], '"app:users"app:users:7', ['7', 'app:users:*'], ['app:*']],
   [true, [''], '""users::ann', ['a*', 'users:*', 'users::*'], ['u*', 'orders::*']],
+  [true, [''], '""users:::1', ['users:*'], ['u*']],
+  [true, [''], '""users=2024:11::42', ['4*'], ['u*']],
   [true, [''], '""app:feed::42', ['4*', 'app:feed::*'], ['a*']],
   [true, [''], '""@shop/db::1', ['1', '@shop/db::*'], ['@*']],
   [true, [''], '""geo::2001:db8::7', ['2001:db8::*', '*db8::7*', 'geo::*'], ['g*']],
@@ -100,7 +102,7 @@ test('the known prefixes are bounded, and the keys of the others are still found
 test('keys without a namespace match like plain text, and any other key that would is reported', t => {
   const names = namesWith(true, [''])
   const text = fc.string({ unit: fc.constantFrom(...'ab1:/'), maxLength: 8 })
-  const address = fc.constantFrom('2001:db8::7', '2a02:810d:1::/56', 'fe80::1c2', 'fd00::2', '::1', '::ffff:192.0.2.7')
+  const address = fc.constantFrom('2001:db8::7', '2a02:810d:1::/56', 'fe80::1c2', 'fd00::2', '::ffff:192.0.2.7')
   const plainKey = fc.oneof(
     text.filter(key => !key.includes('::')),
     fc.tuple(fc.constantFrom('/', 'https://', 'search?q='), text).map(parts => parts.join('')),
