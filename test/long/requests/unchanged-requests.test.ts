@@ -218,7 +218,7 @@ async function observed(api: Api, setUp: SetUp, all: readonly Step[]): Promise<u
 
 for (const api of sampleOf(['middleware', 'drop-in'] as const)) {
   test.serial(`the shortcut changes no response, cookie, stored session, expiry, event or trace: ${api}`, async t => {
-    const shortcut = sinon.stub(SessionExchange.prototype as unknown as { endIfUnchanged(): boolean }, 'endIfUnchanged')
+    const shortcut = sinon.stub(SessionExchange.prototype as unknown as { endIfUnchanged(): unknown }, 'endIfUnchanged')
     // A real timer calls it, so it would touch sessions at random moments of the simulation.
     const keepAlive = sinon.stub(SessionExchange.prototype, 'keepAlive').returns(false)
     t.teardown(() => {
@@ -226,7 +226,7 @@ for (const api of sampleOf(['middleware', 'drop-in'] as const)) {
     })
     let taken = 0
     const isSame = async (setUp: SetUp, all: Step[]): Promise<void> => {
-      shortcut.returns(false)
+      shortcut.returns(undefined)
       const plain = await observed(api, setUp, all)
       shortcut.reset()
       shortcut.callThrough()
