@@ -1,6 +1,6 @@
 import type { AdminParts } from '../admin/admin-host.js'
 import { EmbeddedBackend } from '../backends/embedded/embedded-backend.js'
-import { limitsOf, objectBytesMaxOf } from '../backends/embedded/limit/limit-options.js'
+import { limitsOf, objectBudgetOf } from '../backends/embedded/limit/limit-options.js'
 import { SessionLimit } from '../backends/embedded/limit/session-limit.js'
 import type { Clock, Runtime } from '../base/runtime/runtime.js'
 import { sleep } from '../base/runtime/time-limit.js'
@@ -12,6 +12,7 @@ import { resolveReplicaOptions } from '../replication/model/options.js'
 import type { RecordKey } from '../replication/model/record-key.js'
 import { Outbox } from '../replication/outbox.js'
 import type { MemberStorage } from '../replication/record-persistence.js'
+import type { ObjectBudget } from '../replication/records/table-memory.js'
 import { FreshWaits } from '../replication/repair/fresh-waits.js'
 import type { Replica } from '../replication/replica.js'
 import { ReplicatedRecords } from '../sessions/contract/replicated-records.js'
@@ -44,7 +45,7 @@ const LAST_CHANGES_MS = 100
 interface BackendParts
   extends Omit<BackendContext, 'localIndex' | 'endedBefore' | 'endedById' | 'codec' | 'sessions' | 'ackTimeoutMs'> {
   readonly replication: ResolvedClusterOptions['replication']
-  readonly objectBytesMax: number
+  readonly objectBudget: ObjectBudget
   readonly storage: MemberStorage | undefined
   readonly records: UserRecords
   readonly ids: IdIndex
@@ -82,8 +83,8 @@ export class SessionLayer {
     const outbox = collecting && new Outbox(clock, collecting)
     const storage = options.storage?.open(clock)
     const limits = limitsOf(options.limit, memoryLimits)
-    const objectBytesMax = options.hasOwnUnpackedMax ? Infinity : objectBytesMaxOf(limits)
-    const base = { clock, random, channel, replication, objectBytesMax, storage, isLeaving }
+    const objectBudget = options.hasOwnUnpackedMax ? { bytes: Infinity } : objectBudgetOf(limits, runtime.memoryLimits)
+    const base = { clock, random, channel, replication, objectBudget, storage, isLeaving }
     const replicated = new ReplicatedRecords({
       ...base,
       // With partitions, only sign-ons and the like are fully replicated. They are sent at once.

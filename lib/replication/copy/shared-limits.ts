@@ -1,4 +1,5 @@
 import type { ReplicaOptions } from '../model/options.js'
+import type { ObjectBudget } from '../records/table-memory.js'
 import { TableMemory } from '../records/table-memory.js'
 import { RecentDeltas } from './recent-deltas.js'
 
@@ -20,9 +21,9 @@ export class SharedLimits {
   readonly records: TableMemory
   readonly #copies = new Set<LimitedCopy>()
 
-  /** `objectBytesMax`: see `TableMemory`. */
-  constructor({ ringBytes }: Pick<ReplicaOptions, 'ringBytes'>, objectBytesMax?: number) {
-    this.records = new TableMemory(objectBytesMax)
+  /** `objectBudget`: see `TableMemory`. */
+  constructor({ ringBytes }: Pick<ReplicaOptions, 'ringBytes'>, objectBudget?: ObjectBudget) {
+    this.records = new TableMemory(objectBudget)
     this.recentDeltas = new RecentDeltas(ringBytes)
   }
 

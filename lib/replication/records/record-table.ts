@@ -12,12 +12,12 @@ import { objectBytesOf, TableMemory } from './table-memory.js'
 
 /** Most records that one call of `pack` checks, which takes less than 2 ms. One message brings fewer. */
 const STEPS_MAX = 512
+/** It stops earlier when it has packed this much. */
+const PACKED_BYTES_MAX = 8 * 2 ** 20
 
 /** In one tick. That takes about a millisecond. */
 const VISITS_MAX = 2_000
 const COMPACTED_MAX = 300
-/** From this share of their memory on, objects leave no room for new records. */
-const FULL = 0.9
 
 /**
  * All records by key. Most are packed into bytes outside the heap, where they are also read and accessed. A write unpacks its record
@@ -163,8 +163,8 @@ export class RecordTable {
 
   /** Adds a new record as an object. */
   set(key: RecordKey, record: ReplicaRecord): void {
-    const { unpacked, objectBytes, objectBytesMax } = this.#shared
-    const isFull = this.#packsNew || unpacked >= this.#unpackedMax || objectBytes >= FULL * objectBytesMax
+    const { unpacked, hasRoomForNew } = this.#shared
+    const isFull = this.#packsNew || unpacked >= this.#unpackedMax || !hasRoomForNew
     if (isFull && this.#newest.length < STEPS_MAX) this.#newest.push(record)
     this.#list(key, record)
   }
@@ -233,7 +233,8 @@ export class RecordTable {
     if (this.#newest.length > 0) this.#packNewest()
     // At most one round: a record used since the last call is packed only if it is still unused in the next round.
     const steps = Math.min(STEPS_MAX, unpacked.length)
-    for (let step = 0; step < steps && this.#hasTooManyObjects; step++) {
+    const leastBytes = this.#shared.objectBytes - PACKED_BYTES_MAX
+    for (let step = 0; step < steps && this.#hasTooManyObjects && this.#shared.objectBytes > leastBytes; step++) {
       if (this.#hand >= unpacked.length) this.#hand = 0
       const record = unpacked[this.#hand]!
       if (record.used) {

@@ -7,10 +7,14 @@ import { packedAttributes } from './record-reader.js'
 const INDEX_BYTES = 220
 const OBJECT_BYTES = 950
 const ATTRIBUTE_BYTES = 270
-/** The most memory for records as objects, unless the application sets their number. */
+/** The most memory for records as objects, unless they are being written and the member has memory to spare. */
 export const OBJECT_BYTES_MAX: number = 32 * 2 ** 20
 /** How many packed records keep their attributes for the next read. More would outlive the young generation of the heap. */
 const READ_MAX = 256
+/** From this share of their memory on, objects leave no room for new records. */
+const FULL = 0.9
+/** Packing saves little of a larger record, and its next write would have to copy it again. */
+const SMALL_BYTES = 8_192
 
 /** An estimate of the memory that records use. Reading it takes constant time. */
 export interface RecordMemory {
@@ -25,20 +29,37 @@ export function objectBytesOf(attributes: number, contentBytes: number): number 
   return OBJECT_BYTES + attributes * ATTRIBUTE_BYTES + contentBytes
 }
 
+/** How much memory records may use as objects. */
+export interface ObjectBudget {
+  /** Small new records stay objects only within this, so that a flood of them takes no more. */
+  readonly bytes: number
+  /** The bound for all objects, while the records use `usedBytes` in all. Default: `bytes`. */
+  at?(usedBytes: number): number
+}
+
 /** What the tables of one process can share. */
 export class TableMemory implements RecordMemory {
   readonly arena: RecordArena = new RecordArena()
-  /** Above this, records are packed however few the objects are. */
-  readonly objectBytesMax: number
+  readonly #budget: ObjectBudget
   /** How many records are kept as objects. */
   unpacked = 0
   objectBytes = 0
   /** The attributes of the packed records that were read last, by slot. No limit counts them, so a read refuses no new record. */
   readonly #read: LRUCache<number, ReadonlyMap<string, Uint8Array>>
 
-  constructor(objectBytesMax: number = Infinity) {
-    this.objectBytesMax = objectBytesMax
-    this.#read = new LRUCache({ maxSize: Math.ceil(Math.min(objectBytesMax, OBJECT_BYTES_MAX)) })
+  constructor(budget: ObjectBudget = { bytes: Infinity }) {
+    this.#budget = budget
+    this.#read = new LRUCache({ maxSize: Math.ceil(Math.min(budget.bytes, OBJECT_BYTES_MAX)) })
+  }
+
+  /** Above this, records are packed however few the objects are. */
+  get objectBytesMax(): number {
+    return this.#budget.at?.(this.bytes) ?? this.#budget.bytes
+  }
+
+  get hasRoomForNew(): boolean {
+    const counted = Math.min(this.objectBytes, this.unpacked * SMALL_BYTES)
+    return counted < FULL * this.#budget.bytes && this.objectBytes < FULL * this.objectBytesMax
   }
 
   /** Without the indexes, which passivation does not free. */

@@ -11,6 +11,7 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
 import type { Outbox } from '../../replication/outbox.js'
 import type { MemberStorage } from '../../replication/record-persistence.js'
+import type { ObjectBudget } from '../../replication/records/table-memory.js'
 import { ReplicaScope } from '../../replication/replica-scope.js'
 import { type StoredReceipt, StoredWrites } from '../../replication/stored-writes.js'
 import { CompositeStore } from './composite-store.js'
@@ -26,7 +27,7 @@ interface ReplicatedRecordsDeps {
   readonly channel: Channel
   readonly replication: ReplicaOptionsInput
   /** See `TableMemory`. */
-  readonly objectBytesMax?: number | undefined
+  readonly objectBudget?: ObjectBudget | undefined
   /** Collects the writes. Undefined: they are sent at once. */
   readonly outbox: Outbox | undefined
   /** Undefined: the records end with the last member. */
@@ -63,7 +64,7 @@ export class ReplicatedRecords {
       random,
       openTopic,
       hybridClock: this.hybridClock,
-      limits: new SharedLimits(resolveReplicaOptions(replication), deps.objectBytesMax),
+      limits: new SharedLimits(resolveReplicaOptions(replication), deps.objectBudget),
       outbox,
       persistence,
       isLeaving,

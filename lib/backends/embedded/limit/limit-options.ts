@@ -1,7 +1,7 @@
 import { types } from 'node:util'
 import { custom, type RulesOf, resolve, wholeNumber } from '../../../base/options.js'
 import type { Runtime } from '../../../base/runtime/runtime.js'
-import type { RecordMemory } from '../../../replication/records/table-memory.js'
+import type { ObjectBudget, RecordMemory } from '../../../replication/records/table-memory.js'
 import { OBJECT_BYTES_MAX } from '../../../replication/records/table-memory.js'
 import type { Session } from '../../../sessions/session/session.js'
 
@@ -31,6 +31,8 @@ const MIB = 1_048_576
 const BASE_BYTES = 128 * MIB
 const BASE_HEAP_BYTES = 64 * MIB
 const LEAST_BYTES = 8 * MIB
+/** Below this share of its limit, a member has memory to spare. */
+const SPARE_BELOW = 0.6
 
 const RULES = {
   maxActiveSessions: wholeNumber(-1, -1, 1_000_000_000),
@@ -64,9 +66,18 @@ export function limitsOf(
   return { sessions, ...autoOf(memory) }
 }
 
-/** The memory for sessions as objects. It is a small part of each limit, because an object counts three times as much as packed bytes. */
-export function objectBytesMaxOf({ bytes, objectBytes }: RecordMemory): number {
-  return Math.min(OBJECT_BYTES_MAX, bytes / 16, objectBytes / 4)
+/**
+ * The memory for sessions as objects, which a small write changes without copying the rest. An object can count three times as much as
+ * packed bytes, so objects give their memory back as the sessions approach their limit.
+ */
+export function objectBudgetOf(limits: RecordMemory, memory: Runtime['memoryLimits']): ObjectBudget {
+  const auto = autoOf(memory)
+  const bytes = Math.min(OBJECT_BYTES_MAX, limits.bytes / 16, limits.objectBytes / 4)
+  const totalBytes = limits.bytes === Infinity ? auto.bytes : limits.bytes
+  if (totalBytes === Infinity) return { bytes }
+  const mostBytes = Math.max(bytes, Math.min(totalBytes / 3, auto.objectBytes / 2))
+  const leastAt = (usedBytes: number): number => Math.min(bytes, Math.max(bytes / 8, limits.bytes - usedBytes))
+  return { bytes, at: usedBytes => (usedBytes < SPARE_BELOW * totalBytes ? mostBytes : leastAt(usedBytes)) }
 }
 
 /** The memory for all counters and caches of a process: a quarter of what its sessions get by default. */

@@ -13,6 +13,7 @@ import { type ReplicaOptionsInput, resolveReplicaOptions, sleepMsOf } from '../.
 import type { RecordChange } from '../../../replication/model/record-store.js'
 import type { Dot } from '../../../replication/model/stamp.js'
 import type { Outbox } from '../../../replication/outbox.js'
+import type { ObjectBudget } from '../../../replication/records/table-memory.js'
 import { AnnouncementGossip } from './announcement-gossip.js'
 import { type Announcement, Announcements, type OpenPartition, PASSED_ON_MS } from './announcements.js'
 import { Doubts, type StartKnowledge } from './doubts.js'
@@ -61,7 +62,7 @@ interface PartitionsDeps {
   readonly rules: PlacementRules
   readonly replication: ReplicaOptionsInput
   /** See `TableMemory`. */
-  readonly objectBytesMax?: number | undefined
+  readonly objectBudget?: ObjectBudget | undefined
   readonly persisted: PersistedPartitions
   readonly start: StartKnowledge | undefined
   /** Whether this member has looked for others long enough, so that it opens only what it should own. */
@@ -122,7 +123,7 @@ export class Partitions implements TopicListener {
     this.#deps = deps
     this.#weight = deps.place.weight
     this.#isUsing = deps.place.holdsAll !== true
-    this.#limits = new SharedLimits(options, deps.objectBytesMax)
+    this.#limits = new SharedLimits(options, deps.objectBudget)
     this.ticks = new SharedTicks(deps.clock, options, () => this.#ticker.hurry())
     this.#restMaxMs = options.stallFenceMs / 2
     this.topic = deps.openTopic(this)

@@ -98,7 +98,7 @@ test('a packed record is read and accessed like an object, and no view or queued
 })
 
 test('objects stay below their bound in bytes, and reads and accesses take no more memory', t => {
-  const memory = new TableMemory(50_000)
+  const memory = new TableMemory({ bytes: 50_000 })
   const table = new RecordTable(20_000, memory)
   const origin = ORIGINS[0]!
   const keys = Array.from({ length: 1_000 }, (_, n) => `${origin}#${n + 1}`)
