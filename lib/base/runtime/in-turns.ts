@@ -1,8 +1,11 @@
 import type { Clock } from './runtime.js'
 import { endOfTurn } from './time-limit.js'
 
-/** How many items take a few milliseconds: sessions that are opened or ended, and keys or names that are only compared. */
-export const PER_TURN = { sessions: 100, keys: 2_000 } as const
+/**
+ * How many items fit in a short turn: sessions that are opened or ended, and keys or names that are only compared. A session may be large
+ * and passivated, and then takes about a millisecond.
+ */
+export const PER_TURN = { sessions: 25, keys: 2_000 } as const
 
 /** Visits many items, and lets requests run after each `perTurn` of them. The first ones are visited before it returns. */
 export async function forEachInTurns<T>(

@@ -1,3 +1,4 @@
+import { PER_TURN } from '../../base/runtime/in-turns.js'
 import type { ReplicaOptions } from '../model/options.js'
 import type { ObjectBudget } from '../records/table-memory.js'
 import { TableMemory } from '../records/table-memory.js'
@@ -20,6 +21,7 @@ export class SharedLimits {
   readonly recentDeltas: RecentDeltas
   readonly records: TableMemory
   readonly #copies = new Set<LimitedCopy>()
+  #reads = 0
 
   /** `objectBudget`: see `TableMemory`. */
   constructor({ ringBytes }: Pick<ReplicaOptions, 'ringBytes'>, objectBudget?: ObjectBudget) {
@@ -33,6 +35,16 @@ export class SharedLimits {
 
   delete(copy: LimitedCopy): void {
     this.#copies.delete(copy)
+  }
+
+  has(copy: LimitedCopy): boolean {
+    return this.#copies.has(copy)
+  }
+
+  /** Counts a passivated record that background work wants to read. False if that must wait for the next turn. */
+  takeRead(soon: (run: () => void) => void): boolean {
+    if (this.#reads === 0) soon(() => (this.#reads = 0))
+    return ++this.#reads <= PER_TURN.sessions
   }
 
   get fetching(): number {

@@ -21,6 +21,8 @@ interface Search {
   readonly sinceMs: number
   row: number
   hasFound: boolean
+  /** Whether it waits for the next turn, to read more passivated records. */
+  isPaused?: boolean
 }
 
 /**
@@ -100,7 +102,8 @@ export class MissedAccesses {
     const peer = this.#peers.get(id)
     // Its folder shows which process it succeeds. `SharedFolder` asks for that.
     const lacksDigest = this.#copy.folder !== undefined && peer?.present === true && peer.folder === undefined
-    return lacksDigest || this.#searches.get(id)?.hasFound === true
+    const search = this.#searches.get(id)
+    return lacksDigest || search?.hasFound === true || search?.isPaused === true
   }
 
   #release(id: MemberId): void {
@@ -110,15 +113,32 @@ export class MissedAccesses {
   }
 
   #continue(id: MemberId, search: Search): void {
+    if (search.isPaused === true) return
     const { records } = this.#copy
     const keys: RecordKey[] = []
-    for (; search.row < records.rows && keys.length < RECORDS_MAX; search.row++)
-      if ((records.usedAtMs(search.row, false) ?? -Infinity) > search.sinceMs) keys.push(records.keyAt(search.row)!)
+    for (; search.row < records.rows && keys.length < RECORDS_MAX; search.row++) {
+      if ((records.usedAtMs(search.row, false) ?? -Infinity) <= search.sinceMs) continue
+      const key = records.keyAt(search.row)!
+      if (records.isPassivated(key) && this.#pauseIfNeeded(id, search)) break
+      keys.push(key)
+    }
     const entries = keys.flatMap(key => this.#entryOf(key))
     search.hasFound ||= entries.length > 0
     if (search.row >= records.rows) this.#searches.delete(id)
     this.#touches.send([id], entries)
     this.#release(id)
+  }
+
+  /** Call it before a disk read. A paused search does not wait for a tick, because the member's stall fence waits for it. */
+  #pauseIfNeeded(id: MemberId, search: Search): boolean {
+    const { env, limits } = this.#copy
+    if (env.soon === undefined || limits.takeRead(env.soon)) return false
+    search.isPaused = true
+    env.soon(() => {
+      search.isPaused = false
+      if (this.#searches.get(id) === search && limits.has(this.#copy)) this.#continue(id, search)
+    })
+    return true
   }
 
   /** The last access of a record that can expire, if it is later than one that the member knows. */

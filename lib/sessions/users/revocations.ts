@@ -1,4 +1,6 @@
 import { mapLimited } from '../../base/collections/map-limited.js'
+import type { Clock } from '../../base/runtime/runtime.js'
+import { endOfTurn } from '../../base/runtime/time-limit.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
 import type { ReplicatedStore, WriteOptions } from '../../replication/model/record-store.js'
@@ -25,6 +27,7 @@ export interface OldStores {
 }
 
 interface RevocationsDeps {
+  readonly clock: Clock
   readonly store: ReplicatedStore
   readonly sessions: SessionManager
   readonly records: UserRecords
@@ -61,12 +64,14 @@ export class Revocations {
 
   /** See `signOffs`. */
   signOff(signOns?: readonly RecordKey[]): Promise<unknown> {
-    const { enforcement, records } = this.#deps
+    const { clock, enforcement, records } = this.#deps
     const keys = signOns ?? [...records.signOns.texts()].flatMap(principal => records.signOns.keys(principal))
-    return mapLimited(keys, key => {
+    return mapLimited(keys, async key => {
+      // A single member waits for no acknowledgement, and would end all sign-ons in one turn.
+      if (signOns === undefined) await endOfTurn(clock)
       const ended = this.#end(key, { ack: 'applied', copies: 'all', timeoutMs: SIGN_OFF_MS }, 'signOff')
       enforcement.flush()
-      return ended
+      return await ended
     })
   }
 

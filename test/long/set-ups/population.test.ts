@@ -131,7 +131,7 @@ test('population: expireSessionsOnShutdown ends many sessions in several turns',
   let left = 0
   a.sessions.once('destroyed', () => group.clockOf(a).soon(() => (left = a.sessions.size)))
   await group.settled(a.leave())
-  t.deepEqual([left, b.sessions.size], [250, 0])
+  t.deepEqual([left, b.sessions.size], [325, 0])
 })
 
 test('population: the next holder of a folder with many sessions stores those that the folder lacks', async t => {

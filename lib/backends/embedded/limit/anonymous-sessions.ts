@@ -1,4 +1,5 @@
 import { QueueMap } from '../../../base/collections/queue-map.js'
+import { PER_TURN } from '../../../base/runtime/in-turns.js'
 import type { Clock } from '../../../base/runtime/runtime.js'
 import { Warnings } from '../../../base/warnings.js'
 import type { RecordKey } from '../../../replication/model/record-key.js'
@@ -7,6 +8,8 @@ import type { Session } from '../../../sessions/session/session.js'
 
 /** How many sessions one search checks, which takes about ten milliseconds. The next search goes on from there. */
 const CHECKS_MAX = 500
+/** Passivated sessions take much longer, so a search also stops after this time. */
+const SEARCH_MS = 10
 /** Members know the time of the last access only this exactly. */
 const PRECISION_MS = 1_000
 
@@ -49,6 +52,7 @@ export class AnonymousSessions {
       if (session !== undefined && !wasUsed && this.#isAnonymous(session)) return session
       this.#queue.delete(key)
       if (wasUsed) this.#queue.set(key, nowMs)
+      if ((checks + 1) % PER_TURN.sessions === 0 && this.#deps.clock.monotonic() - nowMs > SEARCH_MS) break
     }
     this.isSearching = this.#queue.size > 0
     return undefined

@@ -1,3 +1,4 @@
+import { forEachInTurns, PER_TURN } from '../../../base/runtime/in-turns.js'
 import type { Clock } from '../../../base/runtime/runtime.js'
 import { warn } from '../../../base/warnings.js'
 import type { Channel } from '../../../channel/channel.js'
@@ -10,9 +11,10 @@ import type { CommitOptions } from '../delta-manager-options.js'
 import type { SessionEnvironment } from '../session-environment.js'
 import { invalidationWrites, REVOCATION_SECONDS } from '../session-invalidation.js'
 import { writeNumber } from '../session-numbers.js'
+import { ignorable } from '../temporary.js'
 import { readWriteToken } from '../write-token.js'
 import { noteChange } from './cookie-rule.js'
-import { digestOf, HistoryTable, RECENT_MS, type Successors } from './history-table.js'
+import { digestOf, EVERYBODY, HistoryTable, RECENT_MS, type Successors } from './history-table.js'
 import { type Fact, Notices } from './notices.js'
 import { noteLogin } from './repeated-logins.js'
 
@@ -54,6 +56,8 @@ export class Lineages {
   readonly ended: StringIndex
   readonly endedKeys: Set<RecordKey> = new Set()
   userLeft: (key: RecordKey, principal: string) => void = () => {}
+  /** Resolves when the last logout of all users has ended its lineages here. */
+  endingAll: Promise<void> | undefined
   readonly #deps: HistoryDeps
   readonly #toEnd = new Set<string>()
   #isStopped = false
@@ -113,7 +117,7 @@ export class Lineages {
       noteLogin(table, name, { call: fact[2], id: fact[3], token: fact[4], atMs: Number(fact[5]) })
     else if (fact[0] === 'endAfterId') this.#endAfter(name)
     else if (fact[0] === 'endLoginsAfterId') for (const id of table.get(name)?.logins ?? []) this.#endRenamed(id)
-    else if (fact[0] === 'endAfterPrincipal') for (const lineage of table.lineagesOf(name)) this.#endSuccessors(lineage)
+    else if (fact[0] === 'endAfterPrincipal') this.#endAfterPrincipal(name)
     else if (fact[0] === 'userLeft') this.userLeft(name, fact[2])
     else if (fact[0] === 'written') this.#noteWrite(name)
     else if (fact[0] === 'cookie') {
@@ -146,6 +150,23 @@ export class Lineages {
   #endAfter(digest: string, steps = IDS_MAX): void {
     const { lineage = '' } = this.table.get(digest) ?? {}
     if (this.table.get(lineage)?.successors?.formerIds.includes(digest)) this.#endSuccessors(lineage, steps)
+  }
+
+  #endAfterPrincipal(principal: string): void {
+    const lineages = this.table.lineagesOf(principal)
+    if (principal === EVERYBODY) this.endingAll = ignorable(this.#endInTurns(lineages))
+    else for (const lineage of lineages) this.#endSuccessors(lineage)
+  }
+
+  #endInTurns(lineages: readonly string[]): Promise<void> {
+    const all = lineages.map(lineage => ({ lineage, before: this.table.get(lineage)?.successors }))
+    return forEachInTurns(this.#deps.clock, all, PER_TURN.sessions, ({ lineage, before }) => {
+      if (this.#isStopped) return
+      // If another member has ended the lineage meanwhile, the table has lost its new ids.
+      if (before?.isRenamed === true && this.table.get(lineage)?.successors !== before)
+        for (const id of before.newIds) this.#endRenamed(id)
+      this.#endSuccessors(lineage)
+    })
   }
 
   #endSuccessors(lineage: string, steps = IDS_MAX): void {
