@@ -20,6 +20,8 @@ export interface SideConfig {
   readonly bytes?: number
   /** Whether the side takes the order `browse` instead of `measure`. */
   readonly isSite?: boolean
+  /** Whether our servers share the `persist` folder of the population. */
+  readonly persists?: boolean
   /** Whether this process runs behind the delay line. */
   readonly isDelayed: boolean
 }
@@ -38,7 +40,7 @@ export interface SideOrders {
 const MIB = 2 ** 20
 const CONNECTIONS = 32
 const SESSIONS = 1_024
-const REPLICA_WITHIN_MS = 20_000
+const REPLICA_WITHIN_MS = 120_000
 const INSTALL = 'npm install --no-save fastify @fastify/cookie @fastify/session@11.1 connect-redis redis'
 
 const load = new Worker<LoadOrders>('http/http-load.js')
@@ -53,10 +55,10 @@ serve<SideOrders>({
   async populate({ stack, ...size }) {
     const group = loopbackGroup(1)
     const config = { ...serverOf(stack, 'express')!, framework: 'express', name: 'first', group, isSite: true } as const
-    const stored = await storePopulation(config, size)
+    const stored = await storePopulation({ ...config, isRedisEncrypted: false }, size)
     population = stored && { ...stored, group: group.group }
   },
-  async start({ stack, nodes, ...config }) {
+  async start({ stack, nodes, persists, ...config }) {
     const kind = serverOf(stack, config.framework)
     if (kind === undefined) return `not with ${config.framework}`
     const hasRedis = kind.stack === 'redis' || kind.home === 'redis'
@@ -67,10 +69,17 @@ serve<SideOrders>({
       ...loopbackGroup(nodes, config.isDelayed ? 'static' : 'multicast'),
       ...(population && { group: population.group }),
     }
-    const shared = { ...config, ...kind, group, redisPort }
+    const shared = {
+      ...config,
+      ...kind,
+      group,
+      redisPort,
+      ...(persists && population && { persist: population.folder }),
+    }
     await Promise.all(servers.map(server => server.loaded))
     // It leaves when the others have joined, so that neither stack writes to a disk while it is measured.
-    const first = population === undefined || hasRedis ? undefined : new Worker<HttpServerOrders>('http/http-server.js')
+    const first =
+      population === undefined || hasRedis || persists ? undefined : new Worker<HttpServerOrders>('http/http-server.js')
     if (first && population)
       seconds.start = (await timedStart(first, { ...shared, name: 'first', persist: population.folder })).seconds
     const ports: number[] = []
@@ -90,7 +99,8 @@ serve<SideOrders>({
       const port = await server.ask('listen', undefined)
       for (const other of servers) if (other !== server) await other.ask('dial', port)
     }
-    if (config.isSite) browsers = new SiteBrowsers(ports, population?.cookies)
+    const routes = kind.stack === 'redis' ? [] : ports.map((_, index) => `tribeline_route=node${index}`)
+    if (config.isSite) browsers = new SiteBrowsers(ports, population?.cookies, routes)
     else await load.ask('prepare', { ports, connections: CONNECTIONS, sessions: SESSIONS })
     if (['none', 'floor', 'memory', 'redis'].includes(kind.stack) || stack === 'alone') return undefined
     const members = await Promise.all(servers.map(server => server.ask('members', undefined)))
@@ -117,7 +127,9 @@ serve<SideOrders>({
   async browse(run) {
     const processes = [...servers, ...redises]
     const before = await cpuMsOf(processes)
+    const startMs = performance.now()
     const samples = await browsers.run(run)
+    const served = run.isSaturated ? samples.length / (performance.now() - startMs) : null
     const cpu = (((await cpuMsOf(processes)) - before) * 1_000) / samples.length
     const cookies = samples.reduce((sum, { cookieBytes }) => sum + cookieBytes, 0) / samples.length
     const msOf = (action: Action): number | null =>
@@ -125,6 +137,7 @@ serve<SideOrders>({
     const wrong = samples.filter(({ isRight }) => !isRight).length
     const values = {
       cpu,
+      served,
       read: msOf('read'),
       write: msOf('write'),
       login: msOf('login'),
@@ -154,7 +167,7 @@ async function residentMiB(): Promise<Row['values']> {
 
 /** Starts one plain Redis, or a primary and a replica with TLS. Returns the port for the servers. */
 async function startRedis(isEncrypted: boolean, isDelayed: boolean): Promise<number | undefined> {
-  if (population !== undefined) {
+  if (population !== undefined && !isEncrypted) {
     const { redis, ...times } = await restoreRedis(population.folder)
     redises.push(redis)
     seconds = times
@@ -165,6 +178,7 @@ async function startRedis(isEncrypted: boolean, isDelayed: boolean): Promise<num
     ...['--tls-cert-file', certificate('member.crt'), '--tls-key-file', certificate('member.key')],
     ...['--tls-ca-cert-file', certificate('authority.crt'), '--tls-auth-clients', 'no', '--tls-replication', 'yes'],
     ...['--repl-diskless-sync-delay', '0', '--repl-diskless-load', 'swapdb'],
+    ...(population ? ['--dir', population.folder] : []),
   ]
   const primary = await RedisProcess.start(undefined, [
     ...(isDelayed ? ['--bind', '127.0.0.1', DELAYED.listen, '--protected-mode', 'no'] : []),

@@ -18,6 +18,8 @@ export interface Sample {
 export interface SiteRun {
   readonly requests: number
   readonly rate?: number
+  /** Whether all users ask for their next page as soon as they have the last one. */
+  readonly isSaturated?: boolean
   /** `api`: the clients keep cookies, but send no header of a browser. Default `browser`. */
   readonly client?: 'browser' | 'api'
 }
@@ -40,9 +42,9 @@ export class Browser {
   readonly #cookies = new Map<string, { readonly pair: string; readonly expiresMs: number }>()
   #clicks = 0
 
-  constructor(user: string, cookie?: string) {
+  constructor(user: string, ...cookies: string[]) {
     this.user = user
-    if (cookie !== undefined) this.#keep(cookie)
+    for (const line of cookies) this.#keep(line)
   }
 
   get isNew(): boolean {
@@ -75,30 +77,35 @@ export class Browser {
 /** Browsers with cookie jars behind a round-robin load balancer. */
 export class SiteBrowsers {
   readonly #ports: readonly number[]
-  readonly #agent = new Agent({ keepAlive: true })
+  readonly #agent = new Agent({ keepAlive: true, maxFreeSockets: FETCHES.length * USERS })
   readonly #resting: Browser[]
   /** The users who have a session, and are not on the site. */
   readonly #idle: Browser[]
   #pages = 0
   #requests = 0
 
-  /** `cookies`: those of the users who have logged in before. */
-  constructor(ports: readonly number[], cookies: readonly string[] = []) {
-    this.#idle = Array.from({ length: Math.max(USERS, cookies.length) }, (_, n) => new Browser(userAt(n), cookies[n]))
+  /** `cookies`: those of the users who have logged in before. Each also has one of the `routes` from that visit, if there are any. */
+  constructor(ports: readonly number[], cookies: readonly string[] = [], routes: readonly string[] = []) {
+    const jarOf = (n: number): string[] =>
+      [cookies[n], cookies[n] && routes[n % routes.length]].filter(one => one !== undefined)
+    this.#idle = Array.from({ length: Math.max(USERS, cookies.length) }, (_, n) => new Browser(userAt(n), ...jarOf(n)))
     this.#resting = this.#idle.splice(0, USERS)
     this.#ports = ports
   }
 
-  async run({ requests, rate, client }: SiteRun): Promise<Sample[]> {
+  async run({ requests, rate, client, isSaturated }: SiteRun): Promise<Sample[]> {
     const pages: Promise<Sample[]>[] = []
     const size = 1 + FETCHES.length
     let dueMs = performance.now()
-    while (pages.length * size < requests) {
-      pages.push(this.#page(client !== 'api'))
-      // Random gaps, so that the stacks do not stay in step with each other.
-      if (rate !== undefined) dueMs += (2_000 * size * Math.random()) / rate
-      await (rate === undefined ? pages.at(-1) : delay(Math.max(0, dueMs - performance.now())))
+    const browse = async (): Promise<void> => {
+      while (pages.length * size < requests) {
+        pages.push(this.#page(client !== 'api'))
+        // Random gaps, so that the stacks do not stay in step with each other.
+        if (rate !== undefined) dueMs += (2_000 * size * Math.random()) / rate
+        await (rate === undefined ? pages.at(-1) : delay(Math.max(0, dueMs - performance.now())))
+      }
     }
+    await Promise.all(Array.from({ length: isSaturated ? USERS : 1 }, browse))
     return (await Promise.all(pages)).flat()
   }
 

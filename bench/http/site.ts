@@ -9,12 +9,15 @@ import { POPULATION_MS } from './site-population.js'
 const RATE = 200
 const PASS_SECONDS = 10
 const WARM_ROUNDS = 10
-const PARTS = ['population', 'regulars'] as const
+const SATURATED_REQUESTS = 10_000
+/** Single passes differ by a half. */
+const PASSES_LEAST = 9
+const PARTS = ['population', 'eight', 'saturated', 'regulars'] as const
 const SESSIONS = 100_000
-const SIZES = [300, 1_000, 4_000]
 
 const MEASURES: readonly Measure[] = [
   { key: 'cpu', title: 'CPU', unit: 'x', better: 'less' },
+  { key: 'served', title: 'requests served', unit: 'x', better: 'more' },
   { key: 'read', title: 'read', unit: 'x', better: 'less' },
   { key: 'write', title: 'write', unit: 'x', better: 'less' },
   { key: 'login', title: 'login', unit: 'x', better: 'less' },
@@ -38,48 +41,56 @@ export const site: Bench = {
     "manager: 'backup'; cached: that with redisHome. All stacks run at once. CPU is that of the servers and Redis, latencies " +
     'are medians, and brackets hold the quartiles of the passes. Every response is checked. With --client api, the clients ' +
     'send no header of a browser. With --part population, 100,000 users (--sessions, --bytes) have logged in an hour ago, and ' +
-    'each visitor leaves after eight requests. With --part regulars, 200 users never leave. Memory is resident memory.',
+    'each visitor leaves after eight requests; redis-tls has a replica and TLS. --part eight has eight servers. In --part ' +
+    'saturated, ours have persist, and one stack at a time serves as many requests as it can. These three parts have at least nine ' +
+    'passes. With --part regulars, 200 users never leave. Memory is resident memory.',
   measures: [{ key: 'cpuUs', title: 'CPU per request', unit: 'µs CPU', better: 'less' }, ...MEASURES, ...ABSOLUTE],
   async run(options) {
     const passes: Row[] = []
     const parts = options.pick('part', PARTS) ?? PARTS
     const sessions = options.pickNumbers('sessions')?.[0] ?? (options.quick ? 500 : SESSIONS)
-    const sizes = options.pickNumbers('bytes') ?? (options.quick ? [1_000] : SIZES)
-    for (const bytes of parts.includes('population') ? sizes : [])
-      passes.push(...(await measure(NETWORKS[0], options, { sessions, bytes })))
+    for (const part of parts.filter(one => one !== 'regulars'))
+      for (const bytes of options.pickNumbers('bytes') ?? [1_000])
+        passes.push(...(await measure(part, NETWORKS[0], options, { sessions, bytes })))
     for (const network of parts.includes('regulars') ? (options.pick('network', NETWORKS) ?? NETWORKS) : [])
-      passes.push(...(await measure(network, options)))
+      passes.push(...(await measure('regulars', network, options)))
     return { rows: medianRows(passes).map(row => asRatios(row, passes)) }
   },
 }
 
 async function measure(
+  part: (typeof PARTS)[number],
   network: string,
   { quick, passes, pick, pickNumbers, progress }: BenchOptions,
   population?: Population,
 ): Promise<Row[]> {
-  const labels = { users: population ? `${population.sessions} x ${population.bytes} B` : 'regulars', network }
+  const isSaturated = part === 'saturated'
+  const labels = { part, users: population ? `${population.sessions} x ${population.bytes} B` : 'regulars', network }
   const isDelayed = network === '1ms'
   const line = isDelayed ? delayLine(1) : { launcher: [] }
   if ('missing' in line) return [{ labels, values: {}, note: line.missing }]
   const rate = pickNumbers('rate')?.[0] ?? RATE
-  const nodes = pickNumbers('nodes')?.[0] ?? 3
+  const nodes = pickNumbers('nodes')?.[0] ?? (part === 'eight' ? 8 : 3)
   const client = pick('client', ['browser', 'api'] as const)?.[0] ?? 'browser'
   const stacks = new Set([
     'redis' as const,
+    ...(part === 'population' ? ['redis-tls' as const] : []),
     ...(population ? ['drop-in' as const] : (pick('stack', SITE_STACKS) ?? SITE_STACKS)),
   ])
   const sides = [...stacks].map(stack => ({
     stack,
     side: new Worker<SideOrders>('http/http-side.js', [], line.launcher),
   }))
-  const browse: (...run: Parameters<SideOrders['browse']>) => Promise<Row[]> = run =>
-    Promise.all(
-      sides.map(async ({ stack, side }) => ({
-        labels: { ...labels, stack },
-        ...(await side.ask('browse', { client, ...run })),
-      })),
-    )
+  const browse = async (run: Parameters<SideOrders['browse']>[0]): Promise<Row[]> => {
+    const rows: Promise<Row>[] = []
+    for (const { stack, side } of sides) {
+      rows.push(
+        side.ask('browse', { client, isSaturated, ...run }).then(row => ({ labels: { ...labels, stack }, ...row })),
+      )
+      if (isSaturated) await rows.at(-1)
+    }
+    return await Promise.all(rows)
+  }
   try {
     if (population !== undefined) {
       progress(`site: logging in ${labels.users}`)
@@ -93,6 +104,7 @@ async function measure(
         nodes,
         isDelayed,
         isSite: true,
+        persists: isSaturated,
         ...(population && { bytes: population.bytes }),
       } as const
       const missing = await side.ask('start', config, POPULATION_MS)
@@ -100,9 +112,12 @@ async function measure(
     }
     for (let round = 0; !quick && round < WARM_ROUNDS; round++) await browse({ requests: 3_000 })
     const rows: Row[] = []
-    for (let pass = 1; pass <= passes; pass++) {
+    const run = isSaturated
+      ? { requests: quick ? 1_000 : SATURATED_REQUESTS }
+      : { rate, requests: rate * (quick ? 2 : PASS_SECONDS) }
+    for (let pass = 1; pass <= (population && !quick ? Math.max(passes, PASSES_LEAST) : passes); pass++) {
       progress(`site ${network}: pass ${pass}`)
-      rows.push(...(await browse({ rate, requests: rate * (quick ? 2 : PASS_SECONDS) })))
+      rows.push(...(await browse(run)))
     }
     return rows
   } finally {
