@@ -1,6 +1,7 @@
 import { mapLimited } from '../../../base/collections/map-limited.js'
 import { SessionUnavailableError } from '../../../base/errors.js'
 import { memberLoads } from '../../../base/load/member-load.js'
+import { PER_TURN } from '../../../base/runtime/in-turns.js'
 import { nextTurn } from '../../../base/runtime/node-clock.js'
 import { untilCaughtUp } from '../../../replication/repair/fresh-waits.js'
 import { type CleanCommits, cleanCommits } from '../../../sessions/session/clean-commits.js'
@@ -185,9 +186,10 @@ export class HttpSessions {
   async visitAll(idPrefix: string, visit: (id: string) => unknown): Promise<void> {
     const ids = this.scan(idPrefix)
     if (!(ids instanceof Promise)) return void (await Promise.all([...ids].map(id => visit(id))))
+    const areMany = this.manager.size > PER_TURN.sessions
     await mapLimited(await ids, async id => {
       // Sessions that are here need no wait, and would block the event loop.
-      if (this.manager.size > AT_ONCE_MAX) await new Promise<void>(nextTurn)
+      if (areMany) await new Promise<void>(nextTurn)
       await this.peek(id)
       if (this.isUnknown(id)) throw new SessionUnavailableError()
       await visit(id)

@@ -31,3 +31,20 @@ for (const [title, ...rounds] of [
     t.is(Math.max(...member()(...(rounds as [string, number, number, number]))), 0)
   })
 }
+
+for (const [title, others, routesOf, isIgnored] of [
+  ['single requests behind round robin', 2, n => [n % 2], true],
+  ['short visits on 16 members', 15, n => [n % 5, 5 + (n % 5)], true],
+  ['short visits beside a member that serves no HTTP', 3, () => [0, 1], true],
+  ['the failover of the only other member', 1, () => [0, 0, 0], false],
+  ['a rolling restart', 2, n => [Math.floor(n / 50)], false],
+  ['a switch from two blue members to two green ones', 3, n => [n % 2, n % 2], false],
+] satisfies [string, number, (client: number) => number[], boolean][]) {
+  test(`IgnoredRoutes: ${title} ${isIgnored ? 'keep their routes' : 'gets new routes'}`, t => {
+    const members = Array.from({ length: others }, (_, n) => ({ name: `web${n}` }))
+    const routes = new IgnoredRoutes({ name: 'a', members, sessions: { wallMs: () => 1e12 } })
+    for (let client = 0; client < 100; client++)
+      for (const n of routesOf(client)) routes.keeps(`id${client}`, `web${n}`)
+    t.is(routes.isIgnored('web0'), isIgnored)
+  })
+}

@@ -1,0 +1,24 @@
+import type { Buffer } from 'node:buffer'
+import { type Options, Unpackr } from 'msgpackr'
+// @ts-expect-error The package has no declarations for this build.
+import { Unpackr as UntypedUnpackr } from 'msgpackr/unpack-no-eval'
+
+/** Above this, msgpackr's compiled readers and its native code for strings begin to pay. */
+const SMALL_BYTES_MAX = 512
+
+/** Returns msgpackr's `unpack`. Small values go to its build without those two, which reads them in half the time. */
+export function unpackerOf(options: Options): (bytes: Buffer) => unknown {
+  const usual = new Unpackr(options)
+  let forSmall: Unpackr | undefined = new UntypedUnpackr(options)
+  return bytes => {
+    if (forSmall === undefined || bytes.length > SMALL_BYTES_MAX) return usual.unpack(bytes)
+    try {
+      return forSmall.unpack(bytes)
+    } catch {
+      const value: unknown = usual.unpack(bytes)
+      // The application has called `addExtension`, which only the usual build knows of.
+      forSmall = undefined
+      return value
+    }
+  }
+}
