@@ -16,7 +16,7 @@ test('small values are unpacked as by the usual build of msgpackr', t => {
     )
     t.deepEqual(unpack(bytes), packr.unpack(bytes))
   })
-  fc.assert(property, { numRuns: 500 })
+  fc.assert(property, { numRuns: 500, examples: [[`\ufeff${'a'.repeat(99)}`, 1]] })
 })
 
 test("an application's extension of msgpackr still applies", t => {

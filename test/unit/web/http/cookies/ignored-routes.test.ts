@@ -33,7 +33,7 @@ for (const [title, ...rounds] of [
 }
 
 for (const [title, others, routesOf, isIgnored] of [
-  ['single requests behind round robin', 2, n => [n % 2], true],
+  ['the failover of all other members', 2, n => [n % 2], false],
   ['short visits on 16 members', 15, n => [n % 5, 5 + (n % 5)], true],
   ['short visits beside a member that serves no HTTP', 3, () => [0, 1], true],
   ['the failover of the only other member', 1, () => [0, 0, 0], false],
