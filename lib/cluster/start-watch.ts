@@ -22,6 +22,8 @@ export class StartWatch {
   readonly #readiness: Readiness
   readonly #isSupervised: boolean
   #isSlow = false
+  /** The result of {@link progressOf} at the last check. */
+  #progress = 0
   #timer: Timer
 
   constructor({ clock, supervisor }: Runtime, layer: SessionLayer, channel: Channel, log: ClusterLog) {
@@ -34,15 +36,19 @@ export class StartWatch {
     this.#readiness = scope.replica.readiness
     const check = (): void => {
       this.#isSlow = true
-      log.warn('TRIBELINE_WAITING', `has not started: it waits for ${this.waitsFor}`)
+      const sessions = layer.sessions.size
+      if (this.#advances) log.record('TRIBELINE_STARTING', `is starting: it waits for ${this.waitsFor}`, { sessions })
+      else log.warn('TRIBELINE_WAITING', `has not started: it waits for ${awaitedAtStart(layer, channel)}`)
+      this.#progress = progressOf(layer)
       this.#timer = clock.setTimer(REPORT_AFTER_MS, check)
     }
     this.#timer = clock.setTimer(REPORT_AFTER_MS, check)
     scope.onAwait = (phase, peers) => {
       const response = `a response from ${listed(peers)}`
       const effect = 'It may lack sessions, so requests with an unknown session id get 503 for now'
-      if (phase === 'waiting') log.warn('TRIBELINE_WAITING', `has not started: it waits for ${response}. ${SLOW_START}`)
-      else log.warn('TRIBELINE_INCOMPLETE', `starts without ${response}. ${effect}`)
+      if (phase === 'started') log.warn('TRIBELINE_INCOMPLETE', `starts without ${response}. ${effect}`)
+      else if (!this.#advances)
+        log.warn('TRIBELINE_WAITING', `has not started: it waits for ${response}. ${SLOW_START}`)
     }
     this.#readiness.begin(layer.backend.readiness, {
       ready: () =>
@@ -57,7 +63,15 @@ export class StartWatch {
 
   /** Undefined in the first seconds, and after the start. */
   get waitsFor(): string | undefined {
-    return this.#isSlow ? awaitedAtStart(this.#layer, this.#channel) : undefined
+    if (!this.#isSlow) return undefined
+    const { size } = this.#layer.sessions
+    return awaitedAtStart(this.#layer, this.#channel) + (size > 0 ? ` (sessions so far: ${size})` : '')
+  }
+
+  /** If another member reads the shared folder, that member warns when its reading stalls. */
+  get #advances(): boolean {
+    const { folder } = this.#layer.replicated.scope.replica.kept
+    return (folder.delaysStart && folder.mayBeHeldByPeer) || progressOf(this.#layer) !== this.#progress
   }
 
   /** Whom a ready member still awaits. With a database, no session depends on them. */
@@ -124,6 +138,12 @@ export class StartWatch {
     const effect = 'It serves the sessions that it can reach'
     this.#log.warn('TRIBELINE_INCOMPLETE', `starts although ${lack}. It has waited in vain for ${awaited}. ${effect}`)
   }
+}
+
+/** A number that changes while a copy or a disk read advances. Sessions that peers create meanwhile do not change it. */
+function progressOf({ backend, replicated, sessions, storage }: SessionLayer): number {
+  const read = storage?.isReading === true ? sessions.size : 0
+  return read + replicated.scope.replica.transferProgress + (backend.transferProgress ?? 0)
 }
 
 /** What a member that has not started waits for, as the end of a sentence. */

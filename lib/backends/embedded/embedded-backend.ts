@@ -352,6 +352,11 @@ export class EmbeddedBackend implements SessionBackend {
     new PersistedPartitions(this.#deps.storage).reportBeyond(this.#partitioned?.partitions.options.partitions ?? 0)
   }
 
+  get transferProgress(): number {
+    const copies = [...(this.#partitioned?.partitions.copies.values() ?? [])]
+    return copies.reduce((sum, { replica }) => sum + replica.transferProgress, 0)
+  }
+
   /**
    * Returns a function to poll, which tells whether the partitions have made no progress for too long. If a link is cut, the
    * members do not agree on the owners, and some copies are never made.
@@ -364,7 +369,7 @@ export class EmbeddedBackend implements SessionBackend {
     return () => {
       const { copies, incomplete = 0 } = this.#partitioned?.partitions ?? {}
       const replicas = [...(copies?.values() ?? [])].map(({ replica }) => replica)
-      const progress = replicas.reduce((sum, { transferProgress }) => sum + transferProgress, 0)
+      const progress = this.transferProgress
       const awaitsDisk = this.#deps.storage?.isReading || replicas.some(({ kept }) => kept.awaited.pending.length > 0)
       idlePolls = incomplete < fewest || progress !== copied || awaitsDisk ? 0 : idlePolls + 1
       fewest = Math.min(fewest, incomplete)

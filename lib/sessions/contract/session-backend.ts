@@ -44,6 +44,8 @@ export interface SessionBackend {
    * from those of the other members.
    */
   readonly ready: Promise<void>
+  /** Changes while copies of partitions arrive. */
+  readonly transferProgress?: number
   /** Unset: the sessions do not depend on other members, so this one is ready when it has started. */
   readonly readiness?: ReadinessRule
   /**
