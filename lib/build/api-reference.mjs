@@ -122,6 +122,7 @@ class CompactTheme extends MarkdownTheme {
       .replace(/^#+ (Throws|Deprecated)\n\n/gm, '**$1:** ')
       .replace(/^#+ (Example|Extends|Extended by|Implements)$/gm, '**$1**')
       .replace(/^- `Emitter`/gm, '- `EventEmitter`')
+      .replace(/^### default$/m, '### session(options)')
       .replaceAll('__namedParameters', 'options')
   }
 }

@@ -6,7 +6,7 @@ import { basename } from 'node:path'
 import { build, transform } from 'esbuild'
 import { withChunkNames } from './chunk-names.mjs'
 import { withoutClosureNames } from './closure-names.mjs'
-import { ignoreUnreachable, referToNodeTypes } from './declarations.mjs'
+import { ignoreUnreachable, makePortable } from './declarations.mjs'
 
 const OUT = 'dist/cjs'
 const write = (name, ...lines) => writeFileSync(`${OUT}/${name}`, `${lines.join('\n')}\n`)
@@ -16,7 +16,7 @@ const entries = Object.values(JSON.parse(readFileSync('package.json', 'utf8')).e
 
 const declarations = entries.map(entry => entry.in.replace(/js$/, 'd.ts'))
 ignoreUnreachable('dist/lib', declarations)
-referToNodeTypes(declarations)
+makePortable(declarations)
 
 // Entry points share chunks, and load only the peers that they use.
 const CHUNKS = { bundle: true, splitting: true, format: 'esm', platform: 'node', packages: 'external', keepNames: true }

@@ -6,11 +6,15 @@ const IMPORT = /\b(?:from|import)\s*\(?['"](\.[^'"]+)\.js['"]/g
 
 const NODE_TYPES = '/// <reference types="node" />\n'
 
-/** Lets these declaration files load Node's types, because `tsc --init` writes `"types": []`. */
-export function referToNodeTypes(files) {
+/** TypeScript before 5.6 cannot parse this export. `require()` has declarations of its own. */
+const QUOTED_EXPORT = /, \w+ as 'module\.exports'/
+
+/** Removes that export from the entry points' declarations, and lets them load Node's types, because `tsc --init` writes `"types": []`. */
+export function makePortable(files) {
   for (const file of files) {
     const code = readFileSync(file, 'utf8')
-    if (!code.startsWith(NODE_TYPES)) writeFileSync(file, NODE_TYPES + code)
+    const portable = NODE_TYPES + code.replace(NODE_TYPES, '').replace(QUOTED_EXPORT, '')
+    if (portable !== code) writeFileSync(file, portable)
   }
 }
 

@@ -327,11 +327,23 @@ test('every type that a public signature names can be imported', t => {
   t.deepEqual([...missing].sort(), [])
 })
 
+test('the entry points reach only the listed types', t => {
+  const graph = new Declarations()
+  const reached = new Set(modules.flatMap(({ types }) => [...graph.exportsOf(path.join(root, types)).values()]))
+  for (const declaration of reached) for (const [used] of graph.usedBy(declaration)) reached.add(used)
+  const list = 'test/golden/public-types.txt'
+  t.deepEqual(
+    [...reached].map(declaration => declaration.slice(declaration.indexOf('#') + 1)).sort(),
+    readFileSync(list, 'utf8').trim().split(/\s+/),
+    `Later releases must keep these types compatible. Hide a new internal behind #private or a symbol, or add it to ${list}`,
+  )
+})
+
 test('the API reference lists the exports of each entry point, except those tagged @internal', t => {
   const graph = new Declarations()
   for (const { specifier, types } of modules) {
     const supported = [...graph.exportsOf(path.join(root, types))]
-      .filter(([name, declaration]) => name !== 'module.exports' && graph.isSupported(declaration))
+      .filter(([, declaration]) => graph.isSupported(declaration))
       .map(([name]) => name)
     const [contents = ''] = readFileSync(`lib/docs/api/${path.basename(specifier)}.md`, 'utf8').split('\n## ')
     t.deepEqual(contents.match(/(?<=\[)\w+(?=\]\()/g)?.sort(), supported.sort(), specifier)
@@ -393,6 +405,10 @@ class Declarations {
     const [file = '', wanted = ''] = declaration.split('#')
     for (const statement of this.#parse(file).statements) {
       if (!declaredNames(statement).includes(wanted)) continue
+      for (const [, from = '', name = ''] of statement.getText().matchAll(/import\(["'](\.[^"']+)\.js["']\)\.(\w+)/g)) {
+        const used = this.exportsOf(path.resolve(path.dirname(file), `${from}.d.ts`)).get(name)
+        if (used !== undefined) yield [used, wanted]
+      }
       for (const name of typeNames(statement)) {
         const used = this.#find(file, name)
         if (used !== undefined && used !== declaration) yield [used, wanted]
