@@ -367,12 +367,9 @@ test('the pages that error messages, comments and examples name exist', t => {
   )
 })
 
-test('the README links to every page', t => {
-  const pages = manualPages(root).map(page => `lib/docs/${page}`)
-  t.deepEqual(
-    pages.filter(page => !read('README.md').includes(`(${page})`)),
-    [],
-  )
+test('the index links to every page, except the one that only the upgrade guide needs', t => {
+  const unlisted = manualPages(root).filter(page => !read('lib/docs/README.md').includes(`(${page})`))
+  t.deepEqual(unlisted.sort(), ['README.md', 'migration/earlier-builds.md'])
 })
 
 test('each group of lib has a README', t => {
