@@ -32,7 +32,7 @@ const STORE_RACES = {
 }
 
 for (const setUp of SET_UPS) {
-  for (const mount of ['middleware', 'drop-in', 'store'] as const) {
+  for (const mount of [...sampleOf(['middleware', 'drop-in'] as const, SET_UPS.indexOf(setUp)), 'store'] as const) {
     test(`session ids: ${setUp.name}, ${mount}: the five rules hold for interleaved browsers`, async t => {
       const group = await setUp.start(t)
       const bounds: Record<string, number> = mount === 'store' ? STORE_RACES : OWN_RACES

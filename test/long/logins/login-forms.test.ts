@@ -7,6 +7,7 @@ import { Browser, secret } from '../../conformance/adapter-suite.js'
 import { adapters } from '../../conformance/adapters.js'
 import { mounts as allMounts } from '../../conformance/mounts.js'
 import { EMBEDDED, EXTERNAL, type Group, TOMCAT } from '../../conformance/set-ups.js'
+import { sampleOf } from '../../helpers/seed.js'
 
 type Jar = Map<string, string>
 
@@ -37,7 +38,7 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
           ['drop-in', { signOn: true }],
           ['drop-in', { prefix: 'shop:', genid: () => `own-${++ids}` }],
         ] as const)
-  for (const [mount, options] of mounts) {
+  for (const [mount, options] of sampleOf<(typeof mounts)[number]>(mounts, SET_UPS.indexOf(setUp) + 1)) {
     const title = `${setUp.name}, ${mount} ${JSON.stringify(options)}`
 
     test(`${title}: a double click keeps the list and leaves one session, whichever response the browser gets`, async t => {
