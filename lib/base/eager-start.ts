@@ -1,4 +1,5 @@
 import { derive, isReady, type Lazy } from './collections/lazy.js'
+import { isNextBuild } from './next-build.js'
 import { Warnings } from './warnings.js'
 
 /** Something that needs a running cluster. The start begins at once, because a server without requests must hold copies too. */
@@ -27,7 +28,8 @@ export class EagerStart<T, Host extends object> {
         throw error
       }
     })
-    if (!isReady(cluster)) void this.wait()
+    const waitsForUse = typeof cluster === 'function' && isNextBuild()
+    if (!isReady(cluster) && !waitsForUse) void this.wait()
   }
 
   /** Rejects if the start fails, which a warning reports too. */

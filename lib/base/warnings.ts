@@ -111,6 +111,7 @@ export const WARNINGS = {
   /** For each store. */
   TRIBELINE_WRITE_AFTER_LEAVE: { subjects: 20, everyMs: 60_000, isPerProcess: true },
   TRIBELINE_WRONG_ADDRESS: { everyMs: 600_000 },
+  TRIBELINE_WRONG_IMPORT: { subjects: 1, isPerProcess: true },
 } as const
 
 /** The `code` of a process warning. */

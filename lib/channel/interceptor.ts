@@ -125,13 +125,32 @@ export function takesWhole({ send, takesRest }: Interceptor): boolean {
   return send !== undefined && takesRest !== true
 }
 
+/** The interceptor in which each error began. Undefined: it began below the chain. */
+const origins = new WeakMap<Error, string | undefined>()
+
+/** The name of the interceptor whose `send` has thrown this error, if one has. */
+export function interceptorOf(error: unknown): string | undefined {
+  return origins.get(error as Error)
+}
+
+function notingErrors(name: string | undefined, send: ChainEnds['send']): ChainEnds['send'] {
+  return message => {
+    try {
+      send(message)
+    } catch (error) {
+      if (error instanceof Error && !origins.has(error)) origins.set(error, name)
+      throw error
+    }
+  }
+}
+
 /** Interceptors folded between the two ends; hooks an interceptor does not have cost nothing. */
 export function interceptorChain(interceptors: readonly Interceptor[], ends: ChainEnds): ChainEnds {
-  let send = (message: ChannelMessage): void => ends.send(message)
+  let send = notingErrors(undefined, message => ends.send(message))
   for (const it of [...interceptors].reverse()) {
     if (!it.send) continue
     const next = send
-    send = message => it.send?.(message, next)
+    send = notingErrors(it.name, message => it.send?.(message, next))
   }
   let receive = (message: IncomingMessage, from: Member): DeliveryOutcome => ends.receive(message, from)
   let memberAdded = (member: Member): void => ends.memberAdded(member)

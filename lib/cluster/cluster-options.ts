@@ -1,5 +1,6 @@
 import { InvalidOptionError } from '../base/errors.js'
 import type { Log, Logger } from '../base/log.js'
+import { misplacedOption } from '../base/option-errors.js'
 import {
   checkNames,
   custom,
@@ -29,7 +30,12 @@ import { JSON_CODEC, type SessionCodec } from '../sessions/session/session-codec
 import { type LoginPolicy, resolveLoginPolicy, type UsersOptions } from '../sessions/users/login-policy.js'
 import { type RebalanceOptions, resolveRebalance } from '../web/balance/options.js'
 import { type PersistOptions, resolvePersist } from './persist-options.js'
-import { type ResolvedSessionsOptions, resolveSessionsOptions, type SessionsOptions } from './sessions-options.js'
+import {
+  type ResolvedSessionsOptions,
+  resolveSessionsOptions,
+  SESSIONS_NAMES,
+  type SessionsOptions,
+} from './sessions-options.js'
 
 /** The group of members that name none. */
 export const DEFAULT_GROUP = 'tribeline'
@@ -220,8 +226,18 @@ const NAMES: readonly string[] = [
   'runtime',
 ]
 
+/** The blocks whose options are easily written at the top level. */
+const BLOCKS = {
+  sessions: SESSIONS_NAMES,
+  receiver: Object.keys(CHANNEL_RULES.receiver),
+  membership: Object.keys(CHANNEL_RULES.membership),
+}
+
 /** Checks the names of the options, and the `runtime`, which is needed first. Throws an InvalidOptionError. */
 export function checkClusterOptions(options: ClusterOptions): void {
+  const unknown = Object.keys(options ?? {}).find(name => !NAMES.includes(name)) ?? ''
+  for (const [block, names] of Object.entries(BLOCKS))
+    if (names.includes(unknown)) throw misplacedOption(unknown, block)
   checkNames(options, NAMES)
   const { runtime } = options
   const isRuntime = (['clock', 'random', 'network'] as const).every(part => isBlock(runtime?.[part]))

@@ -77,6 +77,17 @@ export const BACKUP_TIME_DEFAULTS: Required<BackupTimeOptions> = resolve(TIME_RU
 const QUORUM_RULE = wholeNumber(0, 0, 1_024)
 const TIME_NAMES = Object.keys(TIME_RULES)
 
+/** The names in the option `sessions`. */
+export const SESSIONS_NAMES: readonly string[] = [
+  ...MANAGER_NAMES,
+  ...PLACEMENT_NAMES,
+  ...TIME_NAMES,
+  ...LIMIT_NAMES,
+  'home',
+  'storage',
+  'quorum',
+]
+
 /** Checks the options `sessions`. `hostName`: the default of `location`. Throws an InvalidOptionError. */
 export function resolveSessionsOptions(given: SessionsOptions | undefined, hostName: string): ResolvedSessionsOptions {
   if (given === undefined || !isBlock(given)) {
@@ -91,11 +102,7 @@ export function resolveSessionsOptions(given: SessionsOptions | undefined, hostN
       storage: undefined,
     }
   }
-  checkNames(
-    given,
-    [...MANAGER_NAMES, ...PLACEMENT_NAMES, ...TIME_NAMES, ...LIMIT_NAMES, 'home', 'storage', 'quorum'],
-    'sessions.',
-  )
+  checkNames(given, SESSIONS_NAMES, 'sessions.')
   const home = homeOf(given)
   const storage = storageOf(given)
   const part = (names: readonly string[]): object =>

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { InvalidStateError, SessionUnavailableError } from '../base/errors.js'
+import { isNextBuild } from '../base/next-build.js'
 import { withoutContext } from '../base/runtime/no-context.js'
 import { HoldingClock } from '../base/runtime/node-clock.js'
 import { warn } from '../base/warnings.js'
@@ -124,10 +125,6 @@ export function sharedCluster(
   })
   explainClusterMembers(shared)
   return shared
-}
-
-function isNextBuild(): boolean {
-  return process.env['NEXT_PHASE'] === 'phase-production-build'
 }
 
 /** The application listens before the join has found the other members, or even has its options. */

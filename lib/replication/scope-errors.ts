@@ -1,4 +1,5 @@
 import { Warnings } from '../base/warnings.js'
+import { interceptorOf } from '../channel/interceptor.js'
 
 /** Where an error came from: this library, or a listener of the application. */
 export type ScopeErrorSource = 'internal' | 'listener'
@@ -28,6 +29,7 @@ export class ScopeErrors {
   }
 
   bugFound(error: unknown): void {
+    if (interceptorOf(error) !== undefined) return this.listenerThrew(error)
     this.internal++
     this.#report(error, 'internal')
   }
@@ -42,7 +44,9 @@ export class ScopeErrors {
     else {
       const warning = error instanceof Error ? error : new Error(String(error))
       const code = source === 'internal' ? 'TRIBELINE_INTERNAL_ERROR' : 'TRIBELINE_LISTENER_ERROR'
-      this.#warnings.emit(code, warning.message, `error ${this.internal + this.listener}`, {
+      const name = interceptorOf(error)
+      const text = name === undefined ? warning.message : `The interceptor "${name}" has thrown: ${warning.message}`
+      this.#warnings.emit(code, text, `error ${this.internal + this.listener}`, {
         detail: warning.stack ?? '',
       })
     }

@@ -8,6 +8,8 @@ import * as baseErrors from '../../lib/base/errors.js'
 import { SendError } from '../../lib/channel/send-error.js'
 import { Cluster, type ClusterOptions, dispatch, Session, sharedCluster } from '../../lib/index.js'
 import { hidePrincipal, sessionBehind } from '../../lib/sessions/session/session.js'
+import { KeyvTribeline } from '../../lib/state/keyv.js'
+import { readyHandler } from '../../lib/web/http/service/readiness.js'
 import { Browser } from '../conformance/adapter-suite.js'
 import { cartAt, frontEnds } from '../conformance/front-ends.js'
 import { libraryCopy } from '../helpers/library-copy.js'
@@ -32,6 +34,15 @@ test.serial('a build of Next.js neither reads the options nor joins', async t =>
     sharedCluster(() => t.fail()),
     { code: 'INVALID_STATE', message: /next build/ },
   )
+})
+
+test.serial('a store does not try to start during a build of Next.js', t => {
+  process.env['NEXT_PHASE'] = 'phase-production-build'
+  t.teardown(() => void delete process.env['NEXT_PHASE'])
+  const cluster = sinon.stub().rejects()
+  readyHandler(cluster)
+  new KeyvTribeline({ cluster })
+  t.false(cluster.called)
 })
 
 test.serial('changed options cause one warning, and new functions none', async t => {

@@ -8,6 +8,7 @@ import type { Finding } from './finder.js'
 
 /** Long enough for a busy machine. Usually it takes a few seconds. */
 const WITHIN_MS = 40_000
+export const FINDER: string = fileURLToPath(new URL('finder.js', import.meta.url))
 
 /** One member in its namespace, and what it said last. */
 export class Finder {
@@ -18,8 +19,7 @@ export class Finder {
   readonly #kill = (): void => void this.#child.kill('SIGKILL')
 
   constructor(namespace: string, options: ClusterOptions) {
-    const program = fileURLToPath(new URL('finder.js', import.meta.url))
-    const args = [program, JSON.stringify(options)]
+    const args = [FINDER, JSON.stringify(options)]
     this.#what = `${options.name} in ${namespace}`
     this.#child = spawn('ip', ['netns', 'exec', namespace, process.execPath, ...args], {
       stdio: ['pipe', 'pipe', 'inherit'],

@@ -1,7 +1,28 @@
 import assert from 'node:assert/strict'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { appendFileSync } from 'node:fs'
 import type { ClusterOptions } from '../../lib/index.js'
-import { Finder, meet } from './finder-driver.js'
+import { FINDER, Finder, meet } from './finder-driver.js'
+
+/** The right host gets its private address only after its server has started. */
+async function lateInterface(left: string, right: string): Promise<void> {
+  const add = (host: string, address: string): unknown =>
+    execFileSync('ip', ['-n', host, 'address', 'add', `${address}/24`, 'dev', 'eth0'])
+  const membership = { service: 'static', members: ['10.8.0.1:4000', '10.8.0.2:4000'] } as const
+  const guessing = new Finder(right, { name: 'right', membership })
+  const { warnings } = await guessing.until('warning', found => found.warnings.length > 0)
+  assert.match(warnings[0] ?? '', /announced at 10\.99\.0\.2:4000.*set receiver\.address/)
+  await guessing.end()
+
+  const options = { name: 'right', membership, receiver: { address: '10.8.0.2' } }
+  const early = spawnSync('ip', ['netns', 'exec', right, process.execPath, FINDER, JSON.stringify(options)])
+  assert.equal(early.status, 1, 'the start fails, so a supervisor repeats it')
+  assert.match(String(early.stderr), /10\.8\.0\.2.*LISTEN_FAILED/s)
+  add(left, '10.8.0.1')
+  add(right, '10.8.0.2')
+  const other = new Finder(left, { name: 'left', membership })
+  await meet('an interface that comes up late', other, new Finder(right, options), ['10.8.0.1 4000', '10.8.0.2 4000'])
+}
 
 async function main(tag: string): Promise<void> {
   const [left, right] = [`${tag}l`, `${tag}r`]
@@ -67,6 +88,7 @@ async function main(tag: string): Promise<void> {
   }
   await Promise.all(strangers.map(one => one.end()))
   console.log('ok: two groups say that they hear each other')
+  await lateInterface(left, right)
 }
 
 main(process.argv[2] ?? '').then(

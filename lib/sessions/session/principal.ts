@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { InvalidOptionError } from '../../base/errors.js'
+import { invalidArgument } from '../../base/option-errors.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
 
 /** Reserved attribute of a session: its principal. */
@@ -16,7 +17,9 @@ export function checkPrincipal(principal: unknown): asserts principal is string 
   const bytes = typeof principal === 'string' ? Buffer.byteLength(principal) : 0
   if (bytes < 1 || bytes > PRINCIPAL_BYTES_MAX) {
     const got = typeof principal === 'string' ? bytes : principal
-    throw new InvalidOptionError('principal', `a string of 1 to ${PRINCIPAL_BYTES_MAX} bytes`, got)
+    const remedy =
+      principal == null || typeof principal === 'string' ? undefined : "Pass String(id), with the user's id"
+    throw invalidArgument('principal', `a string of 1 to ${PRINCIPAL_BYTES_MAX} bytes`, got, remedy)
   }
 }
 

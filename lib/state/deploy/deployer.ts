@@ -223,7 +223,7 @@ export async function startDeployer(options: DeployOptions): Promise<Deployer> {
   checkNames(options, ['cluster', 'deployDir', 'publicKeys', 'watchDir', 'intervalMs'])
   const { cluster, deployDir, publicKeys, watchDir, intervalMs = 1_000 } = options
   if (typeof cluster === 'function' || typeof cluster?.channel?.rpc !== 'function')
-    throw new InvalidOptionError('cluster', 'a cluster', cluster)
+    throw new InvalidOptionError('cluster', 'a cluster (with sharedCluster, pass `await getCluster()`)', cluster)
   if (!Array.isArray(publicKeys) || publicKeys.length === 0) {
     throw new InvalidOptionError(
       'publicKeys',

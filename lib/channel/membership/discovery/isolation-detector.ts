@@ -162,6 +162,7 @@ function textOf({ local, group, asked, heard }: AloneReport): string {
       : 'It knows no other address to ask (membership.members, membership.dns)',
     heard.length > 0 ? `It hears ${named(heard)}` : 'It hears no other group or version',
     ...(causes.size > 0 ? [`Check for ${[...causes].join('; ')}`] : []),
+    'If the others use another address of this host, such as that of a VPN that comes up late, set receiver.address to it',
   ].join('. ')
 }
 

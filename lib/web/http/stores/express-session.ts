@@ -5,11 +5,12 @@ import type { Session as ExpressSession, SessionData } from 'express-session'
 import session from 'express-session'
 import { SessionReadOnlyError } from '../../../base/errors.js'
 import { pick } from '../../../base/options.js'
+import { warn } from '../../../base/warnings.js'
 import { SendError } from '../../../channel/send-error.js'
 import { markEnd } from '../../../sessions/session/end-kind.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { callAfter, callAfterInput } from '../requests/after-wait.js'
-import { nodeResponseOf } from '../requests/exchanges/node-hooks.js'
+import { exchangeOf, nodeResponseOf } from '../requests/exchanges/node-hooks.js'
 import { urlOf } from '../requests/exchanges/node-request.js'
 import { isNamed, REQUEST_TEST, type RequestTest } from '../requests/request-test.js'
 import { isResponseOver } from '../requests/respond/held-response.js'
@@ -28,6 +29,9 @@ import { StoredSessions } from './stored-sessions.js'
 import { remember, viewOf } from './stored-view.js'
 
 const Store: typeof session.Store = session.Store
+const WRONG_IMPORT =
+  "sessionOf from 'tribeline/express' works only with TribelineStore, so it returns undefined here. " +
+  "Import it from the module of your middleware: 'tribeline/express-session' or 'tribeline/http'"
 
 /** Options of {@link TribelineStore}. Pass `cluster`, or only its session manager as `sessions`. */
 export interface TribelineStoreOptions extends StoreOptions<IncomingMessage> {
@@ -276,5 +280,8 @@ function requestOf(data: SessionData): IncomingMessage | undefined {
  * ```
  */
 export function sessionOf(req: { readonly session?: object | null }): Session | undefined {
-  return viewOf(req.session ?? undefined)
+  const view = viewOf(req.session ?? undefined)
+  if (view === undefined && exchangeOf(req as IncomingMessage) !== undefined)
+    warn('TRIBELINE_WRONG_IMPORT', WRONG_IMPORT)
+  return view
 }

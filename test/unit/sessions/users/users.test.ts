@@ -185,7 +185,7 @@ for (const wrong of ['', 'x'.repeat(257), '☃'.repeat(86), 7, null]) {
   test(`the principal ${JSON.stringify(wrong).slice(0, 20)} is refused`, t => {
     const { a } = pair()
     const session = a.sessions.create()
-    const error = { code: 'INVALID_OPTION', message: /^Option principal must be a string of 1 to 256 bytes; got / }
+    const error = { code: 'INVALID_OPTION', message: /^Argument principal must be a string of 1 to 256 bytes; got / }
     t.throws(() => a.users.login(session, wrong as string), error)
     t.throws(() => a.users.endAll(wrong as string), error)
     t.throws(() => {
