@@ -21,10 +21,12 @@ export class StartWatch {
   readonly #log: ClusterLog
   readonly #readiness: Readiness
   readonly #isSupervised: boolean
+  #hadSilentPeer = false
   #isSlow = false
   /** The result of {@link progressOf} at the last check. */
   #progress = 0
   #timer: Timer
+  readonly #noteSilent = (): void => void (this.#hadSilentPeer = true)
 
   constructor({ clock, supervisor }: Runtime, layer: SessionLayer, channel: Channel, log: ClusterLog) {
     const { scope } = layer.replicated
@@ -34,6 +36,7 @@ export class StartWatch {
     this.#channel = channel
     this.#log = log
     this.#readiness = scope.replica.readiness
+    channel.on('memberSilent', this.#noteSilent)
     const check = (): void => {
       this.#isSlow = true
       const sessions = layer.sessions.size
@@ -68,10 +71,11 @@ export class StartWatch {
     return awaitedAtStart(this.#layer, this.#channel) + (size > 0 ? ` (sessions so far: ${size})` : '')
   }
 
-  /** If another member reads the shared folder, that member warns when its reading stalls. */
+  /** If another member reads the shared folder, that member warns when its reading stalls, unless its whole process does. */
   get #advances(): boolean {
     const { folder } = this.#layer.replicated.scope.replica.kept
-    return (folder.delaysStart && folder.mayBeHeldByPeer) || progressOf(this.#layer) !== this.#progress
+    const isPeerReading = folder.delaysStart && folder.mayBeHeldByPeer && !this.#hadSilentPeer
+    return isPeerReading || progressOf(this.#layer) !== this.#progress
   }
 
   /** Whom a ready member still awaits. With a database, no session depends on them. */
@@ -100,6 +104,7 @@ export class StartWatch {
   }
 
   stop(): void {
+    this.#channel.off('memberSilent', this.#noteSilent)
     this.#timer.cancel()
     this.#isSlow = false
   }

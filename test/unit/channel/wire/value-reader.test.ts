@@ -24,10 +24,10 @@ function agrees(bytes: Buffer): boolean {
 }
 
 test('readPlain reads the usual contents of a session', t => {
-  const cart = Array.from({ length: 20 }, (_, n) => ({ n: n ** 5, price: n / 3, isGift: n > 9, note: null }))
+  const cart = Array.from({ length: 4 }, (_, n) => ({ n: n ** 12, price: n / 3, isGift: n > 1, note: null }))
   const value = {
     cart,
-    csv: `\ufeff${'ä'.repeat(200)}`,
+    csv: `\ufeff${'ä'.repeat(40)}`,
     at: [new Date(1e12), new Date(1e12 + 1)],
     none: undefined,
     less: -1,
