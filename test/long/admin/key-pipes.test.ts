@@ -21,6 +21,9 @@ async function ended(site: Site<unknown>, command: SimulatedCommand) {
 const piped = (site: Site<unknown>, text: string, ...args: string[]) =>
   ended(site, startCommandWith({ piped: text }, site, 'delete', '--stdin', ...args))
 
+const SKIPPED =
+  '\nSkipped 2 keys, because the text before "::" may be a namespace of Keyv 6. ' +
+  "To include such keys, begin the pattern with that text, as in 'users::*'"
 const NAMESPACES: Record<string, [prefix: string, open: (cluster: Cluster) => Pick<Keyv, 'get' | 'set'>]> = {
   'the only namespace': ['users:', cluster => cacheOf(cluster, 'users')],
   'one of two namespaces': ['users:', cluster => ['orders', 'users'].map(name => cacheOf(cluster, name))[1]!],
@@ -44,7 +47,7 @@ for (const [title, [prefix, open]] of Object.entries(NAMESPACES)) {
     t.deepEqual(await site.cli('clear', 'keyv', '--match', 'u*', '--yes'), {
       code: 0,
       out: 'Deleted 0 keys of keyv',
-      err: "No key of keyv matches 'u*'",
+      err: `No key of keyv matches 'u*'${prefix === 'users::' ? SKIPPED : ''}`,
     })
     t.like(await site.cli('clear', 'keyv', '--match', 'users:*', '--yes'), { code: 0, out: 'Deleted 2 keys of keyv' })
     t.is(site.node('b').map('keyv').size, 0)

@@ -39,8 +39,10 @@ acrossSetUps(test, [...EMBEDDED.filter(({ isDurable }) => !isDurable), PERSIST],
     const [, { sessions, users }] = group.web
     await group.elapse(10_000)
     const before = group.all.map(memoryOf)
+    // A member with all sessions is near its limit. With partitions, it has memory to spare for the written ones.
+    const objectBytes = LIMIT / (group.web[0].stats().placement === undefined ? 16 : 3)
     t.true(
-      before.every(({ unpacked }) => unpacked <= LIMIT / 16 / 5_000),
+      before.every(({ unpacked }) => unpacked <= objectBytes / 5_000),
       JSON.stringify(before),
     )
     const read = async (id: string, n: number): Promise<unknown> => {
