@@ -83,7 +83,7 @@ export class SessionLayer {
     const outbox = collecting && new Outbox(clock, collecting)
     const storage = options.storage?.open(clock)
     const limits = limitsOf(options.limit, memoryLimits)
-    const objectBudget = options.hasOwnUnpackedMax ? { bytes: Infinity } : objectBudgetOf(limits, runtime.memoryLimits)
+    const objectBudget = options.hasOwnUnpackedMax ? { bytes: Infinity } : objectBudgetOf(limits, memoryLimits)
     const base = { clock, random, channel, replication, objectBudget, storage, isLeaving }
     const replicated = new ReplicatedRecords({
       ...base,

@@ -7,6 +7,7 @@ import {
   SessionReadOnlyError,
   SessionUnavailableError,
 } from '../../../base/errors.js'
+import { isNextBuild } from '../../../base/next-build.js'
 import { sessionBehind } from '../../../sessions/session/session.js'
 import { unavailableError } from '../requests/admit/admission.js'
 import { type FetchExchange, responseOf } from '../requests/exchanges/fetch-exchange.js'
@@ -86,7 +87,7 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
     // These calls come first: they tell a build that the route is dynamic, and it goes no further.
     const jar = await next.cookies()
     const headers = await next.headers()
-    if (process.env.NEXT_PHASE === 'phase-production-build') {
+    if (isNextBuild()) {
       throw new InvalidStateError('a request for a session', 'a static route in `next build`')
     }
     const gate = await getGate()
