@@ -22,6 +22,8 @@ export class SharedLimits {
   readonly records: TableMemory
   readonly #copies = new Set<LimitedCopy>()
   #reads = 0
+  /** `records.diskBytes` at the first call of {@link mayReadMore} in this turn. */
+  #diskBytesBefore: number | undefined
 
   /** `objectBudget`: see `TableMemory`. */
   constructor({ ringBytes }: Pick<ReplicaOptions, 'ringBytes'>, objectBudget?: ObjectBudget) {
@@ -45,6 +47,15 @@ export class SharedLimits {
   takeRead(soon: (run: () => void) => void): boolean {
     if (this.#reads === 0) soon(() => (this.#reads = 0))
     return ++this.#reads <= PER_TURN.sessions
+  }
+
+  /** Whether this turn has time for more disk reads. For work that runs only once in a tick, and must keep up with small records. */
+  mayReadMore(soon: (run: () => void) => void): boolean {
+    const { diskBytes } = this.records
+    if (diskBytes === 0) return true
+    if (this.#diskBytesBefore === undefined) soon(() => (this.#diskBytesBefore = undefined))
+    this.#diskBytesBefore ??= diskBytes
+    return diskBytes - this.#diskBytesBefore < PER_TURN.diskBytes
   }
 
   get fetching(): number {

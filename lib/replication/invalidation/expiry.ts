@@ -215,8 +215,10 @@ export class Expiry {
       if (record?.usedAtMs === usedAtMs && maxInactiveMs(record) === undefined) expiredUpTo.set(key, record.access)
     }
     this.#proposed.clear()
+    const { env, limits } = this.#copy
     for (let checks = 0; checks < CHECKS_MAX && expiredUpTo.size < this.#roundMax; ) {
-      const rows = this.#wheel.take(now, Math.min(CHECKS_MAX - checks, this.#roundMax - expiredUpTo.size))
+      if (env.soon !== undefined && !limits.mayReadMore(env.soon)) break
+      const rows = this.#wheel.take(now, Math.min(ROUND_MIN, CHECKS_MAX - checks, this.#roundMax - expiredUpTo.size))
       if (rows.length === 0) break
       checks += rows.length
       for (const row of rows) {

@@ -332,8 +332,8 @@ export class RecordTable {
   }
 
   #block(key: RecordKey, slot: number): RecordBlock {
-    if (this.#isSlotPassivated(slot)) return new PassivatedBlock(this.#arena, slot, () => this.read(key))
-    return new RecordBlock(this.#arena, slot)
+    if (!this.#isSlotPassivated(slot)) return new RecordBlock(this.#arena, slot)
+    return new PassivatedBlock(this.#arena, slot, () => this.#shared.passivated(slot, () => this.read(key)))
   }
 
   #release(entry: ReplicaRecord | number): void {

@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache'
+import type { PackedRecord } from './packed-record.js'
 import { RecordArena } from './record-arena.js'
 import type { RecordBlock } from './record-block.js'
 import { packedAttributes } from './record-reader.js'
@@ -46,6 +47,9 @@ export class TableMemory implements RecordMemory {
   objectBytes = 0
   /** The attributes of the packed records that were read last, by slot. No limit counts them, so a read refuses no new record. */
   readonly #read: LRUCache<number, ReadonlyMap<string, Uint8Array>>
+  /** How many bytes of passivated records have been read. */
+  diskBytes = 0
+  #lastPassivated: { readonly slot: number; readonly record: PackedRecord } | undefined
 
   constructor(budget: ObjectBudget = { bytes: Infinity }) {
     this.#budget = budget
@@ -82,7 +86,17 @@ export class TableMemory implements RecordMemory {
     return attributes
   }
 
+  /** The passivated record of a slot. The last one is kept, because callers ask for its attributes one by one. */
+  passivated(slot: number, read: () => PackedRecord): PackedRecord {
+    if (this.#lastPassivated?.slot === slot) return this.#lastPassivated.record
+    const record = read()
+    this.diskBytes += record.length
+    this.#lastPassivated = { slot, record }
+    return record
+  }
+
   free(slot: number): void {
+    if (this.#lastPassivated?.slot === slot) this.#lastPassivated = undefined
     this.#read.delete(slot)
     this.arena.delete(slot)
   }

@@ -1,4 +1,4 @@
-import test from 'ava'
+import test, { type ExecutionContext } from 'ava'
 import { AnonymousSessions } from '../../../lib/backends/embedded/limit/anonymous-sessions.js'
 import type { Clock } from '../../../lib/base/runtime/runtime.js'
 import type { RecordChange } from '../../../lib/replication/model/record-store.js'
@@ -8,6 +8,7 @@ import { EMBEDDED } from '../../conformance/set-ups.js'
 import { SimFile } from '../../simulation/disk/sim-file.js'
 
 const DELTA = EMBEDDED[0]!
+const WITH_DISKS = EMBEDDED.find(({ name }) => name === 'delta with disks')!
 const SESSIONS = 300
 
 /** Counts work, and the most of it in one turn. */
@@ -25,10 +26,19 @@ function workOn(clock: Clock): { total: number; most: number; count(): void } {
   return work
 }
 
+function onRead(t: ExecutionContext, listener: (file: SimFile) => void): void {
+  const { read } = SimFile.prototype
+  t.teardown(() => void (SimFile.prototype.read = read))
+  SimFile.prototype.read = function (key) {
+    listener(this)
+    return read.call(this, key)
+  }
+}
+
 test.serial(
   'a member that returns is told the accesses of passivated sessions with few reads in each turn',
   async t => {
-    const group = await EMBEDDED.find(({ name }) => name === 'delta with disks')!.start(t)
+    const group = await WITH_DISKS.start(t)
     const [a, b, c] = group.web
     await group.settled(c.leave())
     const ids = Array.from({ length: SESSIONS }, () => a.sessions.create().id)
@@ -38,14 +48,11 @@ test.serial(
     await group.elapse(120_000)
     for (const id of ids) a.sessions.find(id)!.touch()
     await group.elapse(20_000)
-    const { read } = SimFile.prototype
-    t.teardown(() => void (SimFile.prototype.read = read))
     const reads = workOn(group.clockOf(a))
     let fileOfA: SimFile | undefined
-    SimFile.prototype.read = function (key) {
-      if (this === (fileOfA ??= this)) reads.count()
-      return read.call(this, key)
-    }
+    onRead(t, file => {
+      if (file === (fileOfA ??= file)) reads.count()
+    })
     a.sessions.find(ids[0]!)
     group.heal()
     await group.elapse(15_000)
@@ -89,4 +96,33 @@ test.serial('the search for an anonymous session opens few sessions at a time if
   for (let n = 0; n < SESSIONS; n++) anonymous.changed({ kind: 'created', key: `a:${n}` } as RecordChange)
   t.is(anonymous.oldest(), undefined)
   t.deepEqual([opened, anonymous.isSearching], [25, true])
+})
+
+const LARGE = 'x'.repeat(100_000)
+
+/** A single member with large passivated sessions of the user ann, and its disk reads from now on. */
+async function withLargeSessions(t: ExecutionContext) {
+  const group = await WITH_DISKS.start(t)
+  const [member, b, c] = group.web
+  await group.settled(Promise.all([b.leave(), c.leave()]))
+  for (let n = 0; n < SESSIONS; n++)
+    member.users.login(member.sessions.create({ maxInactiveInterval: 60, attributes: [['large', LARGE]] }), 'ann')
+  await group.elapse(30_000)
+  const reads = workOn(group.clockOf(member))
+  onRead(t, reads.count)
+  return { group, member, reads }
+}
+
+test.serial('large passivated sessions expire with few reads in each turn', async t => {
+  const { group, member, reads } = await withLargeSessions(t)
+  await group.elapse(60_000)
+  t.is(member.sessions.size, 0)
+  t.true(reads.total >= SESSIONS && reads.most <= 110, JSON.stringify(reads))
+})
+
+test.serial('endAll does not read a passivated session again for each attribute', async t => {
+  const { group, member, reads } = await withLargeSessions(t)
+  await group.settled(member.users.endAll('ann'))
+  t.is(member.sessions.size, 0)
+  t.true(reads.total >= SESSIONS && reads.total <= 4 * SESSIONS, JSON.stringify(reads))
 })

@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { ShardedMap } from '../../../../lib/base/collections/sharded-map.js'
 import { SmallMap } from '../../../../lib/base/collections/small-map.js'
 import { bucketOf } from '../../../../lib/replication/records/bucket-index.js'
+import { PackedRecord } from '../../../../lib/replication/records/packed-record.js'
 import { canonicalRecord, ReplicaRecord } from '../../../../lib/replication/records/record.js'
 import { RecordArena } from '../../../../lib/replication/records/record-arena.js'
 import { RecordTable } from '../../../../lib/replication/records/record-table.js'
@@ -46,6 +47,28 @@ test('a record is equal after packing and unpacking', t => {
     t.deepEqual(is, was)
   }
   t.is(table.size, 4)
+})
+
+test('passivated records have the values of a plain Map, however they are replaced and read', t => {
+  const step = fc.tuple(fc.constantFrom('replace', 'passivate', 'view', 'unpack'), fc.integer({ min: 1, max: 2 }))
+  fc.assert(
+    fc.property(fc.array(step, { minLength: 40 }), steps => {
+      const table = new RecordTable(0)
+      const [plain, disk] = [new Map<string, number>(), new Map<string, Buffer>()]
+      table.read = key => new PackedRecord(disk.get(key)!, 0)
+      for (const [value, [action, seq]] of steps.entries()) {
+        const key = `${ORIGIN}#${seq}`
+        if (action === 'replace' || !plain.has(key)) {
+          table.delete(key)
+          table.set(key, record(seq, Uint8Array.of(value)))
+          table.pack()
+          plain.set(key, value)
+          disk.set(key, Buffer.from(table.outgoing(key, 0)!.bytes))
+        } else if (action === 'passivate') table.passivate(key)
+        else t.is((action === 'view' ? table.recordView(key) : table.get(key))!.value('a')![0], plain.get(key))
+      }
+    }),
+  )
 })
 
 test('a record in use stays the same object', t => {
