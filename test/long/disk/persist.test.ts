@@ -105,6 +105,16 @@ test('persist: a process that is not the last one stops without waiting for the 
   t.deepEqual(hosts.warnings, [])
 })
 
+test('persist: processes that lose a slow race for the lock do not take the winner for a stranger', async t => {
+  for (const checkMs of [500, 2_000, 4_000, 4_900, 6_000, 20_000]) {
+    const [hosts, ids] = await group(A)
+    Object.assign(hosts.folder(), { checkMs, writeMs: 1_500 })
+    hosts.sim.crash('a1')
+    await hosts.sim.run(checkMs + 10_000)
+    t.deepEqual([hosts.states('a3', ids), hosts.warnings], ['current absent', []], `${checkMs} ms`)
+  }
+})
+
 test('persist: a start waits for a holder that reads for a long time', async t => {
   const [hosts, ids] = await group(A)
   await hosts.crashAll()

@@ -23,6 +23,8 @@ export class SimFolder {
   /** How long it takes to read a header, and how much longer than usual to write. */
   readMs = 0
   writeMs = 0
+  /** How long it takes to check an unlocked database for damage. */
+  checkMs = 0
   journalBytesMax: number | undefined
   reserveBytes = 0
 
@@ -48,6 +50,7 @@ export class SimFolder {
       check(volume.fails?.('open', 'database'))
       if (!volume.files('/').includes(`/${IDENTITY}`)) volume.write(IDENTITY, Buffer.from(this.id))
       hasId = true
+      if (this.holder === undefined && this.checkMs > 0) await sleep(clock, this.checkMs)
       if (this.holder !== undefined) throw new PersistedFileError('in use', 'locked')
       this.holder = name
       const get = (key: string): Promise<Buffer | undefined> =>

@@ -23,6 +23,8 @@ const RETRY_MS = 5_000
 const VERIFY_MS = 1_000
 /** How often a locked file is tried again. */
 export const POLL_MS = 100
+/** If an attempt to get the lock takes longer, it has found the file unlocked, and has been checking it for damage. */
+const LOCKED_ATTEMPT_MS = 1_000
 const HOUSEKEEPING_MS = 50
 /** The size is checked this often. After a compaction the pause is some times as long as that took. */
 const SIZE_MS = 1_000
@@ -186,7 +188,8 @@ export class Disk implements MemberStorage, ScopeDisk {
     const why = messageOf(error)
     const now = this.clock.monotonic()
     const isNew = this.#trouble?.problem !== problem
-    const sinceMs = isNew ? now : this.#trouble!.sinceMs
+    const unlockedMs = Math.max(0, now - this.#triedAtMs - LOCKED_ATTEMPT_MS)
+    const sinceMs = isNew ? now : this.#trouble!.sinceMs + unlockedMs
     const isBrief = problem === 'in use' || problem === 'replaced' || (problem === 'damaged' && isNew)
     this.#trouble = { problem, sinceMs, retryAtMs: isBrief ? now : now + RETRY_MS }
     if (problem === 'damaged') {
