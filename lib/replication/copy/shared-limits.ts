@@ -50,9 +50,9 @@ export class SharedLimits {
   }
 
   /** Whether this turn has time for more disk reads. For work that runs only once in a tick, and must keep up with small records. */
-  mayReadMore(soon: (run: () => void) => void): boolean {
+  mayReadMore(soon?: (run: () => void) => void): boolean {
     const { diskBytes } = this.records
-    if (diskBytes === 0) return true
+    if (diskBytes === 0 || soon === undefined) return true
     if (this.#diskBytesBefore === undefined) soon(() => (this.#diskBytesBefore = undefined))
     this.#diskBytesBefore ??= diskBytes
     return diskBytes - this.#diskBytesBefore < PER_TURN.diskBytes

@@ -47,7 +47,7 @@ export class TombstoneCollector {
 
   /** Do not call while another member copies the state from here. */
   tick(): void {
-    const { tombstones, expired, counters, seen, options } = this.#copy
+    const { tombstones, expired, counters, seen, options, records, limits, env } = this.#copy
     if (tombstones.size + expired.size === 0) return
     const owners = this.#peers.owners(this.#copy.now())
     if (tombstones.size > 0) {
@@ -59,6 +59,7 @@ export class TombstoneCollector {
     }
     if (expired.size === 0 || !this.#peers.allAgree(seen, options.rules)) return
     for (const key of this.#expired.next()) {
+      if (records.isPassivated(key) && !limits.mayReadMore(env.soon)) continue
       if (!this.#isSettled(key, owners)) continue
       this.#copy.remove(key, 'expired', 'local')
       counters.tombstonesCollected++

@@ -16,6 +16,8 @@ const READ_MAX = 256
 const FULL = 0.9
 /** Packing saves little of a larger record, and its next write would have to copy it again. */
 const SMALL_BYTES = 8_192
+/** Reading less from a disk takes no less time. */
+const READ_BYTES_MIN = 4_096
 
 /** An estimate of the memory that records use. Reading it takes constant time. */
 export interface RecordMemory {
@@ -90,7 +92,7 @@ export class TableMemory implements RecordMemory {
   passivated(slot: number, read: () => PackedRecord): PackedRecord {
     if (this.#lastPassivated?.slot === slot) return this.#lastPassivated.record
     const record = read()
-    this.diskBytes += record.length
+    this.diskBytes += Math.max(record.length, READ_BYTES_MIN)
     this.#lastPassivated = { slot, record }
     return record
   }

@@ -120,6 +120,33 @@ test.serial('large passivated sessions expire with few reads in each turn', asyn
   t.true(reads.total >= SESSIONS && reads.most <= 110, JSON.stringify(reads))
 })
 
+test.serial('all partitions share the limit on the reads of expiry, also for small sessions', async t => {
+  const group = await EMBEDDED.find(({ name }) => name === 'backup with disks')!.start(t)
+  const [member] = group.web
+  await group.settled(Promise.all(group.all.filter(one => one !== member).map(one => one.leave())))
+  await group.elapse(60_000)
+  for (let n = 0; n < 4_000; n++) member.sessions.create({ maxInactiveInterval: 60 })
+  await group.elapse(30_000)
+  const reads = workOn(group.clockOf(member))
+  onRead(t, reads.count)
+  await group.elapse(60_000)
+  t.is(member.sessions.size, 0)
+  t.true(reads.total >= 4_000 && reads.most <= 1_500, JSON.stringify(reads))
+})
+
+test.serial('expired sessions that have waited for a dead member are removed with few reads in each turn', async t => {
+  const group = await WITH_DISKS.start(t, { replication: { forgetMemberAfterMs: 180_000 } })
+  const [a, b, c] = group.web
+  for (const dead of [b, c]) group.kill(dead)
+  await group.elapse(15_000)
+  for (let n = 0; n < SESSIONS; n++) a.sessions.create({ maxInactiveInterval: 60, attributes: [['large', LARGE]] })
+  await group.elapse(120_000)
+  const reads = workOn(group.clockOf(a))
+  onRead(t, reads.count)
+  await group.elapse(120_000)
+  t.true(reads.total >= SESSIONS && reads.most <= 100, JSON.stringify(reads))
+})
+
 test.serial('endAll does not read a passivated session again for each attribute', async t => {
   const { group, member, reads } = await withLargeSessions(t)
   await group.settled(member.users.endAll('ann'))
