@@ -95,12 +95,27 @@ export class OwnerWrite {
     this.#againMs *= 2
     if (this.#isOnAllOwners()) return this.finish('short')
     const to = this.#ownersWithout()
+    if (isLast) for (const { id } of to) this.#sendTo(id, waitMs, () => {})
+    else if (to.length === 0) clock.setTimer(Math.min(AGAIN_MS, leftMs), () => this.#send())
+    else this.#attempt(to, waitMs + SOON_MS, Math.max(waitMs, Math.min(this.#timeoutMs, leftMs)))
+  }
+
+  /** Responses count for `timeoutMs`, even after the next attempt has begun. A busy owner would respond to that one just as late. */
+  #attempt(to: readonly { readonly id: MemberId }[], againMs: number, timeoutMs: number): void {
     let open = to.length
-    if (open === 0 && !isLast) clock.setTimer(Math.min(AGAIN_MS, leftMs), () => this.#send())
+    let isLatest = true
+    const again = (): void => {
+      isLatest = false
+      this.#send()
+    }
+    const timer = againMs < timeoutMs ? this.#deps.clock.setTimer(againMs, again) : undefined
     for (const { id } of to) {
-      this.#sendTo(id, waitMs, () => {
-        if (this.#applied.size >= this.#wanted) this.finish()
-        else if (--open === 0 && !isLast) this.#afterAllResponses()
+      this.#sendTo(id, timeoutMs, () => {
+        const isMet = this.#applied.size >= this.#wanted
+        if (--open > 0 && !isMet) return
+        timer?.cancel()
+        if (isMet) this.finish()
+        else if (isLatest) this.#afterAllResponses()
       })
     }
   }
