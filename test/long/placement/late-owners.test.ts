@@ -1,4 +1,6 @@
 import test from 'ava'
+import { OwnerWrite } from '../../../lib/backends/embedded/placement/owner-write.js'
+import type { SendReceipt, TopicSendOptions } from '../../../lib/channel/topic.js'
 import { EMBEDDED } from '../../conformance/set-ups.js'
 
 test('a member without a copy counts each confirmation that arrives within the timeout', async t => {
@@ -17,4 +19,23 @@ test('a member without a copy counts each confirmation that arrives within the t
     t.deepEqual([...late], delayMs < 1_000 ? [] : ['s1'], `${delayMs} ms`)
     t.true(tookMs < Math.min(delayMs, 1_000) + 100, `${delayMs} ms: ${tookMs} ms`)
   }
+})
+
+test('a receipt names an owner that is still copying and does not respond', async t => {
+  const group = await EMBEDDED[0]!.start(t)
+  const clock = group.clockOf(group.web[0])
+  const fault = { member: { id: 'copying' }, reason: 'timeout' }
+  const send = (_: unknown, { to, timeoutMs }: TopicSendOptions, settled: (receipt: object) => void): unknown =>
+    to![0] === 'copying'
+      ? clock.setTimer(timeoutMs!, () => settled({ applied: 0, faulty: [fault] }))
+      : clock.setTimer(2, () => settled({ applied: 1, faulty: [] }))
+  const partitions = {
+    topic: { send },
+    hasOwners: true,
+    owners: () => [{ id: 'complete' }, fault.member],
+    opened: (id: string) => ({ isComplete: id === 'complete' }),
+  } as never
+  const write = new OwnerWrite({ clock, partitions }, 0, [new Uint8Array()], { ack: 'applied', copies: 1 }, () => {})
+  const receipt = await group.settled(new Promise<SendReceipt>(resolve => write.start(resolve)))
+  t.like(receipt, { outcome: 'short', faulty: [fault] })
 })

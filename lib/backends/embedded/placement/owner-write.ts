@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/runtime/runtime.js'
 import { TimeLimit } from '../../../base/runtime/time-limit.js'
-import type { MemberId } from '../../../channel/membership/member.js'
+import type { Member, MemberId } from '../../../channel/membership/member.js'
 import { NOTHING_WANTED } from '../../../channel/receipt-rules.js'
 import type { FaultyMember, SendReceipt } from '../../../channel/topic.js'
 import type { MessageSendOptions } from '../../../replication/copy/local-copy.js'
@@ -101,11 +101,13 @@ export class OwnerWrite {
   }
 
   /** Responses count for `timeoutMs`, even after the next attempt has begun. A busy owner would respond to that one just as late. */
-  #attempt(to: readonly { readonly id: MemberId }[], againMs: number, timeoutMs: number): void {
+  #attempt(to: readonly Member[], againMs: number, timeoutMs: number): void {
     let open = to.length
     let isLatest = true
     const again = (): void => {
       isLatest = false
+      for (const member of to)
+        if (!this.#faults.has(member.id)) this.#faults.set(member.id, { member, reason: 'timeout' })
       this.#send()
     }
     const timer = againMs < timeoutMs ? this.#deps.clock.setTimer(againMs, again) : undefined
@@ -144,7 +146,7 @@ export class OwnerWrite {
   }
 
   /** The owners that have not acknowledged the write. */
-  #ownersWithout(): readonly { readonly id: MemberId }[] {
+  #ownersWithout(): readonly Member[] {
     return this.#deps.partitions.owners(this.#partition).filter(({ id }) => !this.#applied.has(id))
   }
 
