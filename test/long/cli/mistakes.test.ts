@@ -39,7 +39,7 @@ const REJECTED = /^rejected: Check that all members have the same secret, tls an
 const TIMEOUT = /^handshake timeout: Check whether the port belongs to another kind of server, .*MTU.*overloaded/
 const REFUSES = /^refused: \S+ refuses connections\. Check that a member runs .* firewall .* mode standalone or client/
 const ALONE_REFUSED =
-  /^ALONE: .* refuses connections\..* Check for .*stopped member; .*standalone or client; a firewall$/m
+  /^ALONE: .* refuses connections\..* Check for .*stopped member; .*standalone or client; a firewall\. If .* set receiver\.address to it$/m
 const CLOSES = /^secret: \S+ closes the connection without a response\. Check .* another kind of server, .* secret/
 const CLIENT = /^ALONE: This process has the mode client, .* If this process is a server of a group, remove that mode/m
 const STANDALONE =
