@@ -8,6 +8,9 @@ import type { SessionLayer } from './session-layer.js'
 import { listed, problemOf } from './startup-problems.js'
 
 const REPORT_AFTER_MS = 5_000
+/** After a disk read, the members exchange digests before the copy begins. No progress shows in that time. */
+const AFTER_READ_MS = 2_000
+const READ_POLL_MS = 250
 /** By this time after the start, the application has installed its signal handlers. */
 const CHECK_MS = 1_000
 const SLOW_START =
@@ -26,6 +29,8 @@ export class StartWatch {
   /** The result of {@link progressOf} at the last check. */
   #progress = 0
   #timer: Timer
+  #readTimer: Timer | undefined
+  #readEndedAtMs: number | undefined
   readonly #noteSilent = (): void => void (this.#hadSilentPeer = true)
 
   constructor({ clock, supervisor }: Runtime, layer: SessionLayer, channel: Channel, log: ClusterLog) {
@@ -40,12 +45,14 @@ export class StartWatch {
     const check = (): void => {
       this.#isSlow = true
       const sessions = layer.sessions.size
-      if (this.#advances) log.record('TRIBELINE_STARTING', `is starting: it waits for ${this.waitsFor}`, { sessions })
+      if (this.#advances || this.#hasJustRead)
+        log.record('TRIBELINE_STARTING', `is starting: it waits for ${this.waitsFor}`, { sessions })
       else log.warn('TRIBELINE_WAITING', `has not started: it waits for ${awaitedAtStart(layer, channel)}`)
       this.#progress = progressOf(layer)
       this.#timer = clock.setTimer(REPORT_AFTER_MS, check)
     }
     this.#timer = clock.setTimer(REPORT_AFTER_MS, check)
+    if (layer.storage !== undefined) this.#watchRead()
     scope.onAwait = (phase, peers) => {
       const response = `a response from ${listed(peers)}`
       const effect = 'It may lack sessions, so requests with an unknown session id get 503 for now'
@@ -78,6 +85,24 @@ export class StartWatch {
     return isPeerReading || progressOf(this.#layer) !== this.#progress
   }
 
+  /** Whether this process, or the one with the lock of its folder, has yet to read the sessions. */
+  get #awaitsRead(): boolean {
+    const { storage, replicated } = this.#layer
+    return storage?.isReading === true || replicated.scope.replica.kept.folder.delaysStart
+  }
+
+  get #hasJustRead(): boolean {
+    const now = this.#clock.monotonic()
+    return this.#readTimer !== undefined && !this.#awaitsRead && now - (this.#readEndedAtMs ?? now) < AFTER_READ_MS
+  }
+
+  #watchRead(): void {
+    this.#readTimer = this.#clock.setTimer(READ_POLL_MS, () => {
+      this.#readEndedAtMs = this.#awaitsRead ? undefined : (this.#readEndedAtMs ?? this.#clock.monotonic())
+      this.#watchRead()
+    })
+  }
+
   /** Whom a ready member still awaits. With a database, no session depends on them. */
   get stillAwaits(): string | undefined {
     const { backend, replicated } = this.#layer
@@ -106,6 +131,7 @@ export class StartWatch {
   stop(): void {
     this.#channel.off('memberSilent', this.#noteSilent)
     this.#timer.cancel()
+    this.#readTimer?.cancel()
     this.#isSlow = false
   }
 
