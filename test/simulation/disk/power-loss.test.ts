@@ -1,6 +1,6 @@
 import test from 'ava'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
-import { seeds } from '../../helpers/seed.js'
+import { SEED, seeds } from '../../helpers/seed.js'
 import { CODES, StoredCodes } from './stored-codes.js'
 
 /** The manual's figures, plus the time of the simulated writes: two rounds of two for the database, and three for a journal. */
@@ -108,4 +108,24 @@ test('a write that is appended during a sync gets a sync of its own', async t =>
   await hosts.sim.run(3_000)
   hosts.losePower()
   t.deepEqual(await hosts.keysAfterCrash('a1'), ['before', 'during', 'old'])
+})
+
+test('a journal is synced every second, also when the fast ticks after a start end', async t => {
+  for (let startMs = 0; startMs < 500; startMs += 100) {
+    const hosts = new StoredCodes(SEED)
+    const { sim } = hosts.sim
+    await sim.run(startMs)
+    await hosts.started('a1', 'a2')
+    const syncs = [sim.now]
+    hosts.folder().volume.fails = (call, file) => {
+      if (call === 'sync' && file.includes('map=codes') && file.endsWith('.open')) syncs.push(sim.now)
+      return undefined
+    }
+    for (let n = 0; n < 100; n++) {
+      await hosts.set('a1', 'code', n)
+      await sim.run(80)
+    }
+    const longestMs = Math.max(...syncs.map((atMs, n) => (syncs[n + 1] ?? sim.now) - atMs))
+    t.true(longestMs <= 1_000, `${longestMs} ms without a sync, after a start at ${startMs} ms`)
+  }
 })

@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer'
-import { JITTER_MS } from '../../../../base/runtime/scheduler.js'
+import { JITTER_MS, SLEEP_MS } from '../../../../base/runtime/scheduler.js'
 import type { StorageHost, StoredTable } from '../../../../state/sync/table-storage.js'
 import { encodeTableMessage } from '../../../../state/table/messages.js'
 import { Donation } from '../../../../state/table/transfer.js'
@@ -11,7 +11,7 @@ import { type Job, JobRunner } from './job-runner.js'
 import { mergeFile } from './merge-file.js'
 import { closeAll, type OpenFile, type TableFiles } from './table-files.js'
 
-/** How often the journal is synced, and the size of the files is checked. */
+/** The longest time until the journal is synced, and the size of the files is checked. */
 const CHECK_MS = 1_000
 /** How often files that cannot be used are tried again. */
 const RETRY_MS = 5_000
@@ -179,7 +179,8 @@ export class TableOnDisk implements StoredTable {
   }
 
   #check(nowMs: number): void {
-    this.#checkAtMs = nowMs + CHECK_MS - JITTER_MS
+    // Any tick can be followed by a slow one, so the check is due as soon as that one would be too late.
+    this.#checkAtMs = nowMs + CHECK_MS - SLEEP_MS + JITTER_MS
     if (this.#isRead) this.#deps.used()
     this.#noticeReplacement()
     this.#writer.sync()
