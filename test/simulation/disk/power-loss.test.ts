@@ -129,3 +129,23 @@ test('a journal is synced every second, also when the fast ticks after a start e
     t.true(longestMs <= 1_000, `${longestMs} ms without a sync, after a start at ${startMs} ms`)
   }
 })
+
+test('on a slow disk, a sync that was due during the last one begins when that one ends', async t => {
+  const hosts = new StoredCodes(SEED)
+  const { sim } = hosts.sim
+  const { volume } = hosts.folder()
+  await hosts.started('a1')
+  await hosts.set('a1', 'old')
+  await sim.run(5_000)
+  const syncs: number[] = []
+  volume.syncMs = 1_200
+  volume.fails = (call, file) => {
+    if (call === 'sync' && file.includes('map=codes') && file.endsWith('.open')) syncs.push(sim.now)
+    return undefined
+  }
+  for (let n = 0; n < 120; n++) {
+    await hosts.set('a1', 'code', n)
+    await sim.run(80)
+  }
+  t.is(syncs.at(-1)! - syncs.at(-2)!, volume.syncMs)
+})

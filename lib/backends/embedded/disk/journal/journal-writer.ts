@@ -81,9 +81,9 @@ export class JournalWriter {
     return false
   }
 
-  /** Begins to sync the entries so far. */
+  /** Begins to sync the entries so far, or does so when a running sync has ended. */
   sync(): void {
-    if (this.#file?.isSynced === false) void this.#file.sync().then(error => this.#synced(error))
+    if (this.#file?.isSynced === false) void this.#file.syncAll().then(error => this.#synced(error))
   }
 
   /** Leaves a journal that was sealed or replaced, and returns whether it is still open. Throws the errors of the file system. */
