@@ -1,6 +1,6 @@
 import { Disk } from '../../../lib/backends/embedded/disk/disk.js'
 import { type Cluster, createCluster, SessionUnavailableError } from '../../../lib/index.js'
-import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { SimCluster, type SimClusterOptions } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { settled } from '../counters.js'
 import { DISK_OPTIONS } from '../disk/disk-run.js'
@@ -19,10 +19,12 @@ export type Answer = 'shown' | 'absent' | 'unavailable'
 export async function startGroup(
   setUp: 'delta' | 'delta with disks' | 'backup' | 'backup with disks',
   names: readonly string[],
+  { seed = 1, network }: Partial<SimClusterOptions<Cluster>> = {},
 ): Promise<SimCluster<Cluster>> {
   const disks = new Map(names.map(name => [name[0], new Map<string, Buffer>()]))
   const sim = new SimCluster<Cluster>({
-    seed: 1,
+    seed,
+    ...(network && { network }),
     launch: ({ name, runtime }) => {
       const { clock } = runtime
       const weight = name.startsWith('web') ? 0 : 1
@@ -62,17 +64,19 @@ export async function logOut(sim: SimCluster<Cluster>, name: string, visitors: r
   await settled(sim, Promise.all(visitors.map(({ id }) => sessions.find(id)!.invalidate())))
 }
 
+/** What a visitor gets from a member. The simulation must run meanwhile. */
+export async function answerOf({ sessions }: Cluster, { id, tokens }: Visitor): Promise<Answer> {
+  try {
+    await sessions.load?.(id, tokens)
+    return sessions.find(id) === undefined ? 'absent' : 'shown'
+  } catch (error) {
+    if (error instanceof SessionUnavailableError) return 'unavailable'
+    throw error
+  }
+}
+
 /** The different answers that these visitors get from a member, sorted. */
 export async function answers(sim: SimCluster<Cluster>, name: string, visitors: readonly Visitor[]): Promise<Answer[]> {
-  const { sessions } = sim.node(name)
-  const visit = async ({ id, tokens }: Visitor): Promise<Answer> => {
-    try {
-      await sessions.load?.(id, tokens)
-      return sessions.find(id) === undefined ? 'absent' : 'shown'
-    } catch (error) {
-      if (error instanceof SessionUnavailableError) return 'unavailable'
-      throw error
-    }
-  }
-  return [...new Set(await settled(sim, Promise.all(visitors.map(visit))))].sort()
+  const all = await settled(sim, Promise.all(visitors.map(visitor => answerOf(sim.node(name), visitor))))
+  return [...new Set(all)].sort()
 }

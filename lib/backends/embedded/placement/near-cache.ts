@@ -27,7 +27,16 @@ interface NearCacheDeps {
   readonly hybridClock: HybridClock
   readonly partitions: Pick<
     Partitions,
-    'topic' | 'ticks' | 'options' | 'isClosed' | 'owners' | 'silentMs' | 'hasOwners' | 'opened' | 'openingTimes'
+    | 'topic'
+    | 'ticks'
+    | 'options'
+    | 'isClosed'
+    | 'owners'
+    | 'silentMs'
+    | 'hasOwners'
+    | 'opened'
+    | 'openingTimes'
+    | 'receive'
   >
   readonly replication: ReplicaOptionsInput
   /** See `TableMemory`. */
@@ -171,7 +180,11 @@ export class NearCache {
           const write = new OwnerWrite(this.#deps, partition, frames, options, ({ applied, wanted }) => {
             this.#pending.delete(write)
             if (applied < wanted) this.failedWrites++
-            if (applied > 0) return
+            if (applied > 0) {
+              // This member may have a copy that is incomplete or about to close. It can serve again before a repair brings the write.
+              for (const frame of frames) partitions.receive(frame, topic.local)
+              return
+            }
             this.lostWrites++
             if (this.#replicas.get(partition) === replica) this.drop(partition)
           })

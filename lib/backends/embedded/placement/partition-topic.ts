@@ -73,7 +73,7 @@ export class PartitionTopic implements Topic {
   readonly name: string
   readonly local: Member
   readonly payloadBytesMax: number
-  /** While this member asks whether it may close the copy, it acknowledges no write. */
+  /** While this member asks whether it may close the copy, it acknowledges no write. It still merges them, because the copy may stay. */
   isSilent = false
   readonly #outer: Topic
   readonly #throttle: RepairThrottle
@@ -134,14 +134,16 @@ export class PartitionTopic implements Topic {
   receive(body: Uint8Array, from: Member, { fromMs, toMs }: Head, isWrite: boolean): DeliveryOutcome {
     if (this.#listener === undefined || (toMs !== 0 && toMs !== this.#openedAtMs)) return 'rejected'
     const at = this.#fellows.findIndex(({ member, openedAtMs }) => member.id === from.id && openedAtMs === fromMs)
-    if (at === -1 || (isWrite && this.isSilent)) return 'deferred'
-    return this.#listener.receive(body, this.#members[at] as Member)
+    if (at === -1) return 'deferred'
+    const outcome = this.#listener.receive(body, this.#members[at] as Member)
+    return isWrite && this.isSilent ? 'deferred' : outcome
   }
 
   /** A write by a member that does not own the partition. */
   receiveFromClient(body: Uint8Array, from: Member): DeliveryOutcome {
     if (this.#listener === undefined) return 'rejected'
-    return this.isSilent ? 'deferred' : this.#listener.receive(body, from)
+    const outcome = this.#listener.receive(body, from)
+    return this.isSilent ? 'deferred' : outcome
   }
 
   advertise(): Uint8Array | undefined {

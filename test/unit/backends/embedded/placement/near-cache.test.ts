@@ -18,6 +18,7 @@ function loneGuests(recordsMax: number): NearCache {
     hybridClock: new HybridClock(),
     random: { uint32: () => 7, bytes: length => new Uint8Array(length) },
     partitions: {
+      receive: () => 'rejected',
       topic: { name: 't', local, members: [], clusterTime: () => clock.wall(), send: () => {}, close: () => {} },
       options: { partitions: 16, backupCopies: 1, backupChoice: 'spread' },
       ticks: new SharedTicks(clock, { tickMs: 100, stallFenceMs: 1_000 }),

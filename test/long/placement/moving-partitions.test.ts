@@ -1,0 +1,58 @@
+import test from 'ava'
+import { SEED, seeds } from '../../helpers/seed.js'
+import { answerOf, logIn, startGroup, type Visitor } from '../../simulation/placement/outages.js'
+import { holdersOf, placedGroup, settled } from '../../simulation/placement/placed-group.js'
+
+/** Busy members respond this late. */
+const network = { quality: { minDelayMs: 75, maxDelayMs: 150 } }
+
+for (const event of ['join', 'drain']) {
+  test(`during a ${event}, a member never shows a session whose logout it has confirmed`, async t => {
+    for (const seed of seeds(3)) {
+      const sim = await startGroup('backup', ['a', 'b', 'c', 'd'], { seed, network })
+      const visitors: Visitor[] = []
+      for (let batch = 0; batch < 12; batch++) visitors.push(...(await logIn(sim, 'a', `user${batch}`)))
+      const replays: string[] = []
+      const logOut = async (name: string, visitor: Visitor): Promise<void> => {
+        const cluster = sim.node(name)
+        await answerOf(cluster, visitor)
+        await cluster.sessions.find(visitor.id)!.invalidate()
+        replays.push(await answerOf(cluster, visitor))
+      }
+      void (event === 'join' ? sim.start('e') : sim.node('d').drain())
+      for (const [at, visitor] of visitors.entries()) {
+        void logOut('abc'[at % 3]!, visitor)
+        await sim.run(10)
+      }
+      await sim.runUntil(() => replays.length === visitors.length, { within: 10_000 })
+      t.deepEqual([...new Set(replays)], ['absent'], `seed ${seed}`)
+    }
+  })
+}
+
+for (const writer of ['its own member', 'another owner', 'a member without a copy'] as const) {
+  test(`a copy that was about to close and stays has the writes and the logout of ${writer}`, async t => {
+    const weight = (name: string): number => (name === 'd' ? 0 : 1)
+    const group = await placedGroup(SEED, ['a', 'b', 'c', 'd'], { backupCopies: 2, weight })
+    const { id } = group.node('a').sessions.create()
+    await group.run(5_000)
+    t.is(holdersOf(group, id).length, 3)
+    const staying = group.node('a')
+    const copy = staying.store.partitions.copies.get(staying.store.partitionOf(id))!
+    const { store, sessions } = group.node(
+      { 'its own member': 'a', 'another owner': 'b', 'a member without a copy': 'd' }[writer],
+    )
+    const send = { ack: 'applied', copies: 1 } as const
+    // The long text is sent in parts.
+    for (const text of ['short', 'long'.repeat(40_000), undefined]) {
+      const closing = copy.ask(true)
+      await settled(group, store.load(id, []))
+      const session = sessions.find(id)!
+      const receipt = text === undefined ? session.invalidate(send) : sessions.commit(session.set('text', text), send)
+      t.like(await settled(group, receipt), { outcome: 'met' })
+      await group.run(10)
+      copy.stay(closing)
+      t.true(staying.sessions.find(id)?.get('text') === text, text?.slice(0, 5) ?? 'logout')
+    }
+  })
+}
