@@ -1,7 +1,7 @@
 import test from 'ava'
 import { SEED, seeds } from '../../helpers/seed.js'
 import { answerOf, logIn, startGroup, type Visitor } from '../../simulation/placement/outages.js'
-import { holdersOf, placedGroup, settled } from '../../simulation/placement/placed-group.js'
+import { holdersOf, type PlacedGroup, placedGroup, settled } from '../../simulation/placement/placed-group.js'
 
 /** Busy members respond this late. */
 const network = { quality: { minDelayMs: 75, maxDelayMs: 150 } }
@@ -56,3 +56,38 @@ for (const writer of ['its own member', 'another owner', 'a member without a cop
     }
   })
 }
+
+/** Member `a` has a session in a copy that is about to close. */
+async function closingCopy(): Promise<{ group: PlacedGroup; id: string; stay(): void; events: string[] }> {
+  const group = await placedGroup(SEED, ['a', 'b', 'c'], { backupCopies: 2 })
+  const { store, sessions } = group.node('a')
+  const { id } = sessions.create()
+  await group.run(5_000)
+  const copy = store.partitions.copies.get(store.partitionOf(id))!
+  const closing = copy.ask(true)
+  await settled(group, store.load(id, []))
+  const events: string[] = []
+  for (const event of ['created', 'idChanged', 'destroyed'] as const) sessions.on(event, () => events.push(event))
+  return { group, id, stay: () => copy.stay(closing), events }
+}
+
+test('a copy that was about to close and stays has the logout of its own member before any confirmation', async t => {
+  const { group, id, stay, events } = await closingCopy()
+  const { sessions } = group.node('a')
+  void sessions.find(id)!.invalidate({ ack: 'none' })
+  stay()
+  t.is(sessions.find(id), undefined)
+  await group.run(5_000)
+  t.deepEqual(events, ['destroyed'])
+  t.deepEqual(holdersOf(group, id), [])
+})
+
+test("a request cannot rename a session after another member's logout has reached a copy that is about to close", async t => {
+  const { group, id, events } = await closingCopy()
+  const session = group.node('a').sessions.find(id)!
+  await settled(group, group.node('b').sessions.find(id)!.invalidate({ ack: 'applied', copies: 1 }))
+  await group.run(10)
+  t.is(session.changeId(), undefined)
+  await group.run(5_000)
+  t.deepEqual(events, ['destroyed'])
+})

@@ -177,19 +177,21 @@ export class NearCache {
           if (message.kind !== 'delta') return
           const head = headOf(FROM_CLIENT, { partition, fromMs: openedAtMs, toMs: 0 })
           const frames = this.#frames(head, encodeMessage(message))
+          // This member may have a copy that is incomplete or about to close. It can serve again before a repair brings the write.
+          const mergeIntoCopy = (): void => {
+            for (const frame of frames) partitions.receive(frame, topic.local)
+          }
           const write = new OwnerWrite(this.#deps, partition, frames, options, ({ applied, wanted }) => {
             this.#pending.delete(write)
             if (applied < wanted) this.failedWrites++
-            if (applied > 0) {
-              // This member may have a copy that is incomplete or about to close. It can serve again before a repair brings the write.
-              for (const frame of frames) partitions.receive(frame, topic.local)
-              return
-            }
+            if (applied > 0) return mergeIntoCopy()
             this.lostWrites++
             if (this.#replicas.get(partition) === replica) this.drop(partition)
           })
           this.#pending.add(write)
           write.start(settled)
+          // A logout takes effect here at once. Other writes are given up if no owner acknowledges them.
+          if (message.delta.kind === 'invalidate') mergeIntoCopy()
         },
         monotonic: () => clock.monotonic(),
         clusterTime: () => topic.clusterTime(),

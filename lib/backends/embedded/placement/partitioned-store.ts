@@ -459,6 +459,8 @@ export class PartitionedStore implements RecordStore {
     // The near cache may have this member's latest write. So listeners must not read the copy's own record.
     const { key, kind, cause, names } = change
     this.#emit(kind !== 'removed' && this.#updateCached(key) ? { key, kind, cause, names } : change)
+    // Otherwise a running request could still write to the ended record in the near cache.
+    if (change.reason === 'invalidated') this.#nearCache.forget(partitionOfKey(key), key)
   }
 
   /** Until a copy serves, its records are read in the near cache, which so needs their changes. Returns whether that is the case. */
