@@ -91,3 +91,16 @@ test("a request cannot rename a session after another member's logout has reache
   await group.run(5_000)
   t.deepEqual(events, ['destroyed'])
 })
+
+test('the end of a session in a copy that is about to close has the writes that no owner has confirmed yet', async t => {
+  const { group, id } = await closingCopy()
+  const { sessions } = group.node('a')
+  const held = sessions.find(id)!
+  const ends: unknown[] = []
+  sessions.on('destroyed', ({ attributes }) => ends.push({ cart: attributes.get('cart'), isValid: held.isValid }))
+  const session = sessions.find(id)!
+  void sessions.commit(session.set('cart', 2))
+  await settled(group, session.invalidate())
+  await group.run(5_000)
+  t.deepEqual(ends, [{ cart: 2, isValid: false }])
+})

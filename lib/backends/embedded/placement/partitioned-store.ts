@@ -458,9 +458,18 @@ export class PartitionedStore implements RecordStore {
     }
     // The near cache may have this member's latest write. So listeners must not read the copy's own record.
     const { key, kind, cause, names } = change
+    if (change.reason === 'invalidated' && this.#endCached(change)) return
     this.#emit(kind !== 'removed' && this.#updateCached(key) ? { key, kind, cause, names } : change)
-    // Otherwise a running request could still write to the ended record in the near cache.
-    if (change.reason === 'invalidated') this.#nearCache.forget(partitionOfKey(key), key)
+  }
+
+  /** If the record is read in the near cache, this ends it there, and the near cache emits the change. Returns whether it did. */
+  #endCached({ key, before }: RecordChange): boolean {
+    const isServed = this.partitions.copies.get(partitionOfKey(key))?.serves !== false
+    const cached = isServed ? undefined : this.#nearCache.holding(key)
+    if (cached === undefined) return false
+    // An invalidation can bring attributes of its own, such as the reason for the logout.
+    const last = new Map([...(before ?? [])].filter(([name]) => cached.stamp(key, name) === undefined))
+    return this.#nearCache.end(key, { reason: 'invalidated', last })
   }
 
   /** Until a copy serves, its records are read in the near cache, which so needs their changes. Returns whether that is the case. */
