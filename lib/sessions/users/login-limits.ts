@@ -81,10 +81,12 @@ export class LoginLimits {
   async login(session: Session, principal: string, policy: LoginPolicy, options: LoginTerms): Promise<SendReceipt> {
     const { logins, receipts } = this.#deps
     const { maxSessions, whenFull } = policy
-    const isReplaced = (other: SessionSummary): boolean => options.replaces?.includes(other) === true
+    const { replaces } = options
     if (whenFull === 'refuse') {
       const others = (await this.#logins(principal)).filter(
-        login => !has(login, session.key) && !login.sessions.some(isReplaced),
+        login =>
+          !has(login, session.key) &&
+          !login.sessions.some(one => replaces?.includes(one) || replaces?.isDuplicate(one.id)),
       )
       if (others.length >= maxSessions) throw new LoginRefusedError(maxSessions)
       checkValid(this.#deps.sessions, session)
@@ -103,7 +105,7 @@ export class LoginLimits {
       () => false,
     )
     if (!isConfirmed) this.#again([principal])
-    if (await this.#admits(principal, key, isReplaced)) return receipt
+    if (await this.#admits(principal, key, replaces)) return receipt
     logins.rollBack(session, before)
     throw new LoginRefusedError(maxSessions)
   }
@@ -126,11 +128,7 @@ export class LoginLimits {
   }
 
   /** Ends what is above the limit after a login. Returns false if that login itself must be rolled back. */
-  async #admits(
-    principal: string,
-    session: RecordKey,
-    isReplaced: (other: SessionSummary) => boolean,
-  ): Promise<boolean> {
+  async #admits(principal: string, session: RecordKey, replaces: LoginTerms['replaces']): Promise<boolean> {
     const { index, records } = this.#deps
     const {
       items: [found = []],
@@ -138,14 +136,20 @@ export class LoginLimits {
     } = await index.byPrincipal([principal])
     // It may be that no owner with this login has responded.
     const own = records.summarize(session)
-    const logins = this.#joined([...found.filter(other => !isReplaced(other)), ...(own === undefined ? [] : [own])])
-    const surplus = surplusOf(logins)
+    const logins = this.#joined([...found.filter(one => !replaces?.includes(one)), ...(own === undefined ? [] : [own])])
+    const isClick = (one: SessionSummary): boolean => one.key === session || replaces?.isDuplicate(one.id) === true
+    // Overlapping logins can see each other, so they must agree on the one that stays. A member may lack the stamps of their sign-ons.
+    const [last] = distinct(logins.flatMap(({ sessions }) => sessions.filter(isClick)))
+    const isFull = surplusOf(logins).length > 0
+    const duplicates = logins.filter(login => isFull && login.sessions.some(isClick) && !has(login, last?.key))
+    const surplus = surplusOf(logins.filter(login => !duplicates.includes(login)))
     const refuses = logins.find(login => has(login, session))?.policy?.whenFull === 'refuse'
-    if (!refuses) await this.#endAll(principal, surplus)
+    const isAdmitted = !refuses || !surplus.some(login => has(login, last?.key))
+    if (isAdmitted) await this.#endAll(principal, refuses ? duplicates : [...duplicates, ...surplus])
     // If logins are refused, another member may be rolling back its own login at this moment.
     if (!isComplete || found.length >= PAGE_MAX || (refuses && surplus.some(login => !has(login, session))))
       this.#again([principal])
-    return !refuses || !surplus.some(login => has(login, session))
+    return isAdmitted
   }
 
   async #logins(principal: string): Promise<GroupLogin[]> {

@@ -12,7 +12,7 @@ import type { SessionManager } from '../session/session-manager.js'
 import { type Enforcement, LocalEnforcement, ORPHAN_MS } from './enforcement.js'
 import { checkDistributedPolicy, LoginLimits, type LoginLimitsDeps } from './login-limits.js'
 import type { LoginPolicy } from './login-policy.js'
-import { type LoginTerms, LoginWriter } from './login-writer.js'
+import { type LoginTerms, LoginWriter, signOnOf } from './login-writer.js'
 import { isAwake, OwnerEnforcement } from './owner-enforcement.js'
 import { SIGN_ON, type UserLogin, type UserRecords } from './user-records.js'
 
@@ -66,15 +66,24 @@ export function localLogins(deps: StrategyDeps): LoginStrategy {
       const isReplaced = (key: RecordKey): boolean => replaces?.includes({ key }) === true
       const isOther = ({ sessions }: UserLogin): boolean =>
         sessions.length > 0 && !sessions.some(key => key === session.key || isReplaced(key))
-      if (maxSessions > 0 && whenFull === 'refuse' && records.logins(principal).filter(isOther).length >= maxSessions) {
+      const isDuplicate = ({ sessions }: UserLogin): boolean =>
+        sessions.some(key => replaces?.isDuplicate(records.summarize(key)?.id))
+      const others = maxSessions > 0 ? records.logins(principal).filter(isOther) : []
+      const duplicates = others.length < maxSessions ? [] : others.filter(isDuplicate)
+      if (maxSessions > 0 && whenFull === 'refuse' && others.length - duplicates.length >= maxSessions)
         throw new LoginRefusedError(maxSessions)
-      }
+      if (replaces === undefined) return writer.write(session, principal, policy, options)
       // A member that had the new session before its notice would count it against the other request of a double click.
-      replaces?.announce()
+      replaces.announce()
       // Every member enforces the limit from the stored sessions, so one that would count must end together with the write.
       const endsAtOnce = !deps.needsQuorum || (maxSessions > 0 && records.sessions.keys(principal).some(isReplaced))
-      const terms = replaces && endsAtOnce ? { ...options, replaces: { ...replaces, written: replaces.end } } : options
-      return writer.write(session, principal, policy, terms)
+      const written = (): void => {
+        for (const login of duplicates)
+          if (login.signOn === undefined || login.signOn !== signOnOf(session)) enforcement.end(login, 'limit')
+        if (endsAtOnce) replaces.end()
+        else replaces.written()
+      }
+      return writer.write(session, principal, policy, { ...options, replaces: { ...replaces, written } })
     },
     isInUse(signOn) {
       const linked = records.linked.keys(signOn)

@@ -29,8 +29,10 @@ export interface LoginWriteOptions extends Omit<CommitOptions, 'storeEmpty'> {
 
 /** The session whose place a login takes. */
 export interface ReplacedSession {
-  /** Whether a session is that one, or was begun by the other request of a double click. Neither counts towards the limit. */
+  /** Whether a session is that one, or one that the login will share with another request. Neither counts towards the limit. */
   includes(session: { readonly key: RecordKey; readonly id?: string | undefined }): boolean
+  /** Whether a session was begun by an overlapping login, as after a double click. It ends first if the limit is reached. */
+  isDuplicate(id: string | undefined): boolean
   /** Tells the other members of the login now. Otherwise that follows the write. */
   announce(): void
   /** Called when the login is written. It can still be lost or refused. */

@@ -6,14 +6,18 @@ import { acrossSetUps } from '../../conformance/across-set-ups.js'
 import { Browser, secret } from '../../conformance/adapter-suite.js'
 import { adapters } from '../../conformance/adapters.js'
 import { mounts as allMounts } from '../../conformance/mounts.js'
-import { EMBEDDED, EXTERNAL, type Group, TOMCAT } from '../../conformance/set-ups.js'
+import { EMBEDDED, EXTERNAL, type Group, type SimulatedGroup, TOMCAT } from '../../conformance/set-ups.js'
 import { sampleOf } from '../../helpers/seed.js'
 
 type Jar = Map<string, string>
+type Click = readonly [afterMs: number, server: number]
 
 const DAY_MS = 86_400_000
 const LIST = { keep: ['cart'] }
 const SET_UPS = [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTERNAL]
+const GAPS_MS = [0, 0.5, 1, 2, 4, 30, 300]
+const clicksOf = (length: number, gapMs: number, step: number): Click[] =>
+  Array.from({ length }, (_, n) => [n * gapMs, (n * step) % 3])
 const show: Handler = session => [session().principal, session().names().sort().join()]
 const countOf = async (group: Group, user: string): Promise<number> =>
   (await group.settled(group.web[0].users.listSessions(user))).sessions.length
@@ -41,43 +45,130 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
   for (const [mount, options] of sampleOf<(typeof mounts)[number]>(mounts, SET_UPS.indexOf(setUp) + 1)) {
     const title = `${setUp.name}, ${mount} ${JSON.stringify(options)}`
 
-    test(`${title}: a double click keeps the list and leaves one session, whichever response the browser gets`, async t => {
+    /** Sends overlapping logins with copies of one cookie. Each sets an attribute of its own. Returns their cookies. */
+    const click = (group: SimulatedGroup, site: AccountSite, jar: Jar, user: string, form: object, clicks: Click[]) =>
+      group.settled(
+        Promise.all(
+          clicks.map(async ([afterMs, at], n) => {
+            const own = new Map(jar)
+            const login: Handler = async session => {
+              await group.sleep(20 + afterMs)
+              await session().login(user, form)
+              session()[`click${n}`] = true
+            }
+            await site.send(own, login, at)
+            return own
+          }),
+        ),
+      )
+
+    test(`${title}: each overlapping login gets a session of its own with the list, while the limit has room`, async t => {
       const group = await setUp.start(t)
       const site = new AccountSite(group, mount, options)
-      const rows = [{}, { maxSessions: 2 }, { maxSessions: 2, whenFull: 'refuse' } as const].flatMap(limit =>
-        [0, 0.5, 1, 2, 4, 30, 300].flatMap(gapMs => [0, 1].map(at => ({ limit, gapMs, at }))),
+      const rows = [{}, { maxSessions: 4 }, { maxSessions: 4, whenFull: 'refuse' }].flatMap(limit =>
+        GAPS_MS.flatMap(gapMs => [0, 1].map(step => ({ limit, gapMs, step }))),
       )
       const clicked = []
-      const ended = new Set<string>()
-      for (const { users } of group.all) users.on('ended', ({ principal }) => ended.add(principal))
-      for (const [n, { limit, gapMs, at }] of rows.entries()) {
+      for (const [n, { limit, gapMs, step }] of rows.entries()) {
         const user = JSON.stringify(rows[n])
         const [ofPhone, jar] = [await visitor(site, user), await visitor(site, [undefined, user, 'eve'][n % 3])]
-        const click =
-          (ms: number): Handler =>
-          async session => {
-            await group.sleep(20 + ms)
-            await session().login(user, { ...LIST, ...limit })
-            session().isWelcome = true
-          }
-        const jars = [new Map(jar), new Map(jar)] as const
-        const clicks = Promise.all([site.send(jars[0], click(0), 0), site.send(jars[1], click(gapMs), at)])
-        await t.notThrowsAsync(group.settled(clicks), user)
-        if (n % 3 !== 1) t.false(ended.has(user), `no logout is reported: ${user}`)
-        clicked.push({ user, jars, ofPhone })
+        const clicks = clicksOf('maxSessions' in limit ? 3 : 10, gapMs, step)
+        clicked.push({ user, ofPhone, jars: await click(group, site, jar, user, { ...LIST, ...limit }, clicks) })
       }
       await group.elapse(1_500)
       for (const { user, jars, ofPhone } of clicked) {
-        for (const jar of jars) t.deepEqual(await site.visit(jar, show), [user, 'cart,isWelcome'])
-        t.deepEqual([await site.usersOf(ofPhone), await countOf(group, user)], [[user], 2], user)
+        for (const [n, jar] of jars.entries()) t.deepEqual(await site.visit(jar, show), [user, `cart,click${n}`])
+        t.deepEqual(await site.usersOf(ofPhone), [user])
       }
     })
 
-    test(`${title}: only an overlapping login of the same user, with the same options, shares the new session`, async t => {
+    test(`${title}: at the limit, a login replaces the overlapping ones, and at least one stays valid`, async t => {
+      const group = await setUp.start(t)
+      const site = new AccountSite(group, mount, options)
+      const rows = ['endOldest', 'refuse'].flatMap(whenFull =>
+        GAPS_MS.flatMap(gapMs => [0, 1].flatMap(step => [2, 3].map(count => ({ whenFull, gapMs, step, count })))),
+      )
+      const clicked = []
+      for (const [n, { whenFull, gapMs, step, count }] of rows.entries()) {
+        const user = JSON.stringify(rows[n])
+        const [ofPhone, jar] = [await visitor(site, user), await visitor(site, [undefined, user, 'eve'][n % 3])]
+        const form = { ...LIST, maxSessions: 2, whenFull }
+        const jars = await click(group, site, jar, user, form, clicksOf(count, gapMs, step))
+        clicked.push({ user, ofPhone, jars, isKnown: step === 0 || gapMs >= 30, isOrdered: gapMs >= 30 })
+      }
+      await group.elapse(2_500)
+      for (const { user, jars, ofPhone, isKnown, isOrdered } of clicked) {
+        const valid = []
+        for (const [n, jar] of jars.entries()) {
+          const [found, names] = (await site.visit(jar, show)) as string[]
+          if (found === user && names === `cart,click${n}`) valid.push(n)
+        }
+        t.true(isOrdered ? valid.includes(jars.length - 1) : valid.length > 0, user)
+        if (isKnown) t.deepEqual(await site.usersOf(ofPhone), [user])
+        // The sessions of one sign-on count as one login.
+        if (!('signOn' in options)) t.is(await countOf(group, user), 2, user)
+      }
+    })
+
+    test(`${title}: the slow response of a replaced login leaves the cookie alone`, async t => {
+      const group = await setUp.start(t, { users: { maxSessions: 1, whenFull: 'refuse' } })
+      const site = new AccountSite(group, mount, options)
+      const jar = await visitor(site)
+      const login = (beforeMs: number, afterMs: number) =>
+        site.send(jar, async session => {
+          await group.sleep(beforeMs)
+          await session().login('ann', LIST)
+          await group.sleep(afterMs)
+        })
+      await group.settled(Promise.all([login(20, 500), login(100, 0)]))
+      t.deepEqual(await site.visit(jar, show), ['ann', 'cart'])
+    })
+
+    test(`${title}: overlapping logins all take nothing from a destroyed session`, async t => {
+      const group = await setUp.start(t)
+      const site = new AccountSite(group, mount, options)
+      for (const former of [undefined, 'eve']) {
+        const jar = await visitor(site, former)
+        void site.send(new Map(jar), session => group.sleep(20).then(() => session().destroy()))
+        const jars = await click(group, site, jar, 'ann', LIST, clicksOf(3, 2_000, 1).slice(1))
+        for (const [n, own] of jars.entries()) t.deepEqual(await site.visit(own, show), ['ann', `click${n}`])
+      }
+    })
+
+    if ('signOn' in options) {
+      test(`${title}: overlapping logins of a user who is logged in all keep the sign-on`, async t => {
+        const group = await setUp.start(t)
+        const site = new AccountSite(group, mount, options)
+        const signOnOf = (jar: Jar) => site.visit(jar, session => group.web[0].users.signOnOf(session()))
+        const jar = await visitor(site, 'ann')
+        const before = await signOnOf(jar)
+        t.truthy(before)
+        for (const own of await click(group, site, jar, 'ann', LIST, clicksOf(3, 100, 1)))
+          t.is(await signOnOf(own), before)
+      })
+    }
+
+    if ('prefix' in options)
+      test(`${title}: a double click without a list leaves one session`, async t => {
+        const group = await setUp.start(t)
+        const site = new AccountSite(group, mount, options)
+        for (const gapMs of GAPS_MS) {
+          for (const step of [0, 1]) {
+            const user = `${gapMs} ms, ${step}`
+            const form = { maxSessions: 1, whenFull: 'refuse' }
+            const jars = await click(group, site, await visitor(site), user, form, clicksOf(2, gapMs, step))
+            await group.elapse(1_500)
+            for (const jar of jars) t.deepEqual(await site.visit(jar, show), [user, 'cart,click0,click1,unlisted'])
+            t.is(await countOf(group, user), 1)
+          }
+        }
+      })
+
+    test(`${title}: a second login gets nothing but its list, and a late one only as the same user`, async t => {
       const group = await setUp.start(t)
       const site = new AccountSite(group, mount, options)
       for (const [user, more, arrivesMs, expected] of [
-        ['ann', {}, 0, 'cart,secret'],
+        ['ann', {}, 0, 'cart'],
         ['eve', {}, 0, 'cart'],
         ['ann', { roles: ['guest'] }, 0, 'cart'],
         ['ann', { keep: [] }, 0, ''],
@@ -130,15 +221,26 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
       }
     })
 
-    test(`${title}: the list has what a parallel request has stored during the password check`, async t => {
+    test(`${title}: the list has the values that the request has seen, and its own changes`, async t => {
       const group = await setUp.start(t)
       const site = new AccountSite(group, mount, options)
-      const jar = await visitor(site)
-      const login = site.send(jar, session => group.sleep(100).then(() => session().login('ann', LIST)), 0)
-      await group.settled(
-        Promise.all([login, site.send(jar, session => group.sleep(20).then(() => (session().cart = 'milk')), 0)]),
-      )
-      t.is(await site.visit(jar, session => session().cart), 'milk')
+      for (const [keep, expected] of [
+        [
+          ['cart', 'own'],
+          ['tea', 1],
+        ],
+        [true, ['milk', 1]],
+      ] as const) {
+        const jar = await visitor(site)
+        const login: Handler = async session => {
+          session().own = 1
+          await group.sleep(100)
+          await session().login('ann', { keep })
+        }
+        const change: Handler = session => group.sleep(20).then(() => Object.assign(session(), { cart: 'milk' }))
+        await group.settled(Promise.all([site.send(jar, login, 0), site.send(jar, change, 0)]))
+        t.deepEqual(await site.visit(jar, session => [session().cart, session().own]), [...expected])
+      }
     })
 
     if (mount === 'middleware' && setUp !== TOMCAT) {
@@ -157,10 +259,9 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
         for (const login of setUp.kind === 'delta' ? logins : logins.slice(0, 1)) {
           for (const gapMs of [0, 1, 10]) {
             const jar = await visitor(site)
-            const click = (own: Jar, ms: number) =>
-              site.send(own, (...all) => group.sleep(ms).then(() => login(...all)))
+            const send = (own: Jar, ms: number) => site.send(own, (...all) => group.sleep(ms).then(() => login(...all)))
             const other = new Map(jar)
-            await group.settled(Promise.all([click(other, 20), click(jar, 20 + gapMs)]))
+            await group.settled(Promise.all([send(other, 20), send(jar, 20 + gapMs)]))
             t.deepEqual(await site.usersOf(jar, other), ['ann'], `${gapMs} ms: ${login}`)
           }
         }
@@ -347,26 +448,27 @@ test('drop-in: an earlier req.session keeps its values after a login, and its ch
 })
 
 for (const adapter of adapters) {
-  test(`${adapter.name}: a double click keeps the list and remembers the user, although the session is loaded late`, async t => {
-    const group = await SET_UPS[0]!.start(t, { users: { maxSessions: 1, whenFull: 'refuse' } })
-    const checks: (() => void)[] = []
-    const serve = (cluster: Group['web'][0]): Promise<number> =>
-      adapter.serve(t, { cluster, secret }, async visit => {
-        if (visit.url === '/login') await new Promise<void>(done => checks.push(done) === 2 && checks[0]?.())
-        const { session } = visit
-        if (visit.url === '/cart') session.cart = 'tea'
-        if (visit.url === '/login') await session.login('ann', LIST).then(() => (session.cookie.maxAge = DAY_MS))
-        return [session.principal, session.cart, session.maxInactiveInterval].join()
-      })
-    const ports = [await serve(group.web[0]), await serve(group.web[1])] as const
-    const first = new Browser(ports[0])
-    await group.settled(first.get('/cart'))
-    const browsers = [first, new Browser(ports[1], first.cookies)]
-    const clicks = browsers.map(browser => browser.get('/login').then(() => checks[1]?.()))
-    await group.settled(Promise.all(clicks))
-    for (const browser of browsers) t.is((await group.settled(browser.get('/'))).text, 'ann,tea,86400')
-    t.is(await countOf(group, 'ann'), 1)
-  })
+  for (const maxSessions of [0, 1])
+    test(`${adapter.name}, maxSessions ${maxSessions}: three clicks keep the list, although the session is loaded late`, async t => {
+      const group = await SET_UPS[0]!.start(t, { users: { maxSessions, whenFull: 'refuse' } })
+      const checks: (() => void)[] = []
+      const serve = (cluster: Group['web'][0]): Promise<number> =>
+        adapter.serve(t, { cluster, secret }, async visit => {
+          if (visit.url === '/login') await new Promise<void>(done => checks.push(done) === 3 && checks.shift()?.())
+          const { session } = visit
+          if (visit.url === '/cart') session.cart = 'tea'
+          if (visit.url === '/login') await session.login('ann', LIST).then(() => (session.cookie.maxAge = DAY_MS))
+          return [session.principal, session.cart, session.maxInactiveInterval].join()
+        })
+      const ports = [await serve(group.web[0]), await serve(group.web[1])] as const
+      const first = new Browser(ports[0])
+      await group.settled(first.get('/cart'))
+      const browsers = [first, ...ports.map(port => new Browser(port, first.cookies))]
+      await group.settled(Promise.all(browsers.map(browser => browser.get('/login').then(() => checks.shift()?.()))))
+      const pages = await group.settled(Promise.all(browsers.map(browser => browser.get('/'))))
+      t.is(pages.filter(({ text }) => text === 'ann,tea,86400').length, maxSessions || 3)
+      t.is(await countOf(group, 'ann'), maxSessions || 3)
+    })
 }
 
 for (const mount of allMounts.filter(({ hasStore }) => hasStore)) {

@@ -114,7 +114,13 @@ export class Lineages {
     else if (fact[0] === 'spared') table.edit(name).successors = undefined
     else if (fact[0] === 'loggedInAgain') table.edit(name).logins = latest(table.get(name)?.logins ?? [], [fact[2]])
     else if (fact[0] === 'loggedInAnew')
-      noteLogin(table, name, { call: fact[2], id: fact[3], token: fact[4], atMs: Number(fact[5]) })
+      noteLogin(table, name, {
+        call: fact[2],
+        id: fact[3],
+        token: fact[4],
+        atMs: Number(fact[5]),
+        followsEnd: !!fact[6],
+      })
     else if (fact[0] === 'endAfterId') this.#endAfter(name)
     else if (fact[0] === 'endLoginsAfterId') for (const id of table.get(name)?.logins ?? []) this.#endRenamed(id)
     else if (fact[0] === 'endAfterPrincipal') this.#endAfterPrincipal(name)

@@ -1,5 +1,5 @@
 import type { Session } from '../session.js'
-import { digestOf, type HistoryTable, IN_FLIGHT_MS } from './history-table.js'
+import { type AnnouncedLogin, digestOf, type HistoryTable, IN_FLIGHT_MS } from './history-table.js'
 import type { Notices } from './notices.js'
 
 const LOGINS_MAX = 8
@@ -12,9 +12,6 @@ interface History {
   readonly table: HistoryTable
   readonly notices: Pick<Notices, 'tell' | 'sendWithin'>
 }
-
-/** A login that has begun a new session in place of a stored one. */
-export type AnnouncedLogin = NonNullable<ReturnType<HistoryTable['edit']>['newSessions']>[number]
 
 /** Applies the fact `loggedInAnew`. `formerId`: a digest. */
 export function noteLogin(table: HistoryTable, formerId: string, login: Omit<AnnouncedLogin, 'heardMs'>): void {
@@ -42,7 +39,7 @@ export class RepeatedLogins {
 
   /** Whether any login has replaced the client's session, whatever its user and options. */
   get isReplaced(): boolean {
-    return this.#history.table.get(this.#formerId)?.newSessions !== undefined
+    return this.#history.table.get(this.#formerId)?.newSessions?.some(login => !login.followsEnd) === true
   }
 
   /** Those that were made while the request ran. All members put them in the same order, the earliest first. */
@@ -53,17 +50,17 @@ export class RepeatedLogins {
       .sort((a, b) => a.atMs - b.atMs || (a.id < b.id ? -1 : 1))
   }
 
-  /** The last other one, if its response may still have been on its way when the client sent this request. */
-  get recent(): AnnouncedLogin | undefined {
-    return this.#all.findLast(({ id, heardMs }) => heardMs > this.#calledMs - IN_FLIGHT_MS && id !== this.#ownId)
+  /** Those whose responses may still have been on their way when the client sent this request. */
+  get recent(): AnnouncedLogin[] {
+    return this.#all.filter(({ heardMs }) => heardMs > this.#calledMs - IN_FLIGHT_MS)
   }
 
   /** Tells all members of the request's own login. Afterwards, {@link overlapping} has those that were made at the same time. */
-  announce({ id, writeToken = '' }: Session, clusterMs: number): Promise<void> | undefined {
+  announce({ id, writeToken = '' }: Session, clusterMs: number, followsEnd: boolean): Promise<void> | undefined {
     const { notices } = this.#history
     if (id === this.#ownId) return undefined
     this.#ownId = id
-    notices.tell('loggedInAnew', this.#formerId, this.#call, id, writeToken, String(clusterMs))
+    notices.tell('loggedInAnew', this.#formerId, this.#call, id, writeToken, String(clusterMs), followsEnd ? '1' : '')
     return notices.sendWithin(WAIT_MS)
   }
 

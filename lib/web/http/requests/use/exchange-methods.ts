@@ -45,8 +45,6 @@ const INHERITED =
 export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implements FacadeOwner {
   #facade: RequestSession | undefined
   #isDestroyed = false
-  /** Those of the request's last successful login, if that had a list. */
-  #loginTerms: LoginTerms | undefined
 
   /** The session as the application sees it; loads it. Undefined after {@link destroy}, although the type does not say so. */
   get facade(): RequestSession {
@@ -202,7 +200,6 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const succeeded = (): void => {
       this.signOn?.loggedIn(principal)
       this.cookies.isRenewed = true
-      this.#loginTerms = names && terms
       if (inherits) warn('TRIBELINE_INHERITED_ATTRIBUTES', INHERITED)
     }
     const keepsDeadline = names === undefined && former !== undefined
@@ -340,14 +337,8 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     if (!this.cookies.isRenewed) this.cookies.hasKeptNothing = session.key === undefined
     this.cookies.renew(session)
     if (!this.gate.sessions.isOvertaken(session)) return this.rename(session)
-    const { principal } = session
-    // The other request of a double click has changed the id of their shared session, so this one logs into a copy.
-    if (principal !== undefined && this.#loginTerms !== undefined) {
-      const logIn = () => this.#users().login(this.#branch(session), principal, this.#loginTerms)
-      return this.writes.holdFor(this.writes.runWhenFresh(session, logIn).then(receipt => receipt ?? NOTHING_WANTED))
-    }
     // A copy of a login would escape a logout. Without a login, this request may be about to put a user into the session.
-    if (principal === undefined) this.#branch(session)
+    if (session.principal === undefined) this.#branch(session)
     else this.cookies.giveUp(session)
     return undefined
   }

@@ -9,15 +9,11 @@ export function attributesOf(session: Session, names: readonly string[] = sessio
   return names.filter(name => session.has(name)).map(name => [name, session.get(name)])
 }
 
-/** As {@link attributesOf}, with what parallel requests have stored since the view was loaded. The view's own changes win. */
-export function latestOf(
-  view: Session,
-  stored: Session | undefined,
-  names: readonly string[] = view.names(),
-): Attributes {
+/** All attributes of a view, with what parallel requests have stored since it was loaded. The view's own changes win. */
+export function latestOf(view: Session, stored: Session | undefined): Attributes {
   const isOutdated = (name: string): boolean =>
     stored !== undefined && !sameBytes(baseOf(view, name), baseOf(stored, name)) && !hasChanged(view, name)
-  return names.flatMap(name => attributesOf(isOutdated(name) ? (stored as Session) : view, [name]))
+  return view.names().flatMap(name => attributesOf(isOutdated(name) ? (stored as Session) : view, [name]))
 }
 
 /** Whether a request has changed an attribute. One that is not replicated counts as changed. */

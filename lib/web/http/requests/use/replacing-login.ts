@@ -2,7 +2,8 @@ import { SendError } from '../../../../channel/send-error.js'
 import type { SendReceipt } from '../../../../channel/topic.js'
 import { sendEarly } from '../../../../channel/transport/batched-run.js'
 import { markEnd } from '../../../../sessions/session/end-kind.js'
-import type { AnnouncedLogin, RepeatedLogins } from '../../../../sessions/session/ids/repeated-logins.js'
+import type { AnnouncedLogin } from '../../../../sessions/session/ids/history-table.js'
+import type { RepeatedLogins } from '../../../../sessions/session/ids/repeated-logins.js'
 import type { Session } from '../../../../sessions/session/session.js'
 import type { ViewOptions } from '../../../../sessions/session/session-manager.js'
 import { type LoginTerms, type ReplacedSession, signOnOf } from '../../../../sessions/users/login-writer.js'
@@ -39,45 +40,68 @@ interface LoginCall {
   discard(session: Session): void
 }
 
-/**
- * Logs a user into a new session. The old one ends only when the login is admitted and stored, so a failure changes nothing.
- *
- * After a double click, the browser may get either response. So overlapping requests all continue in the session of the earliest login.
- */
+/** Logs a user into a new session. The old one ends only when the login is admitted and stored, so a failure changes nothing. */
 export class ReplacingLogin {
   readonly #call: LoginCall
+  /** Whether the old session had ended before this login, and not because another login has replaced it. */
+  readonly #followsEnd: boolean
   #announced: Promise<void> | undefined
 
   constructor(call: LoginCall) {
+    const { old, repeats, isThere } = call
     this.#call = call
+    this.#followsEnd = old.isInvalidated || !((old.key !== undefined && isThere(old)) || repeats?.isReplaced === true)
   }
 
   /** Writes at once, because applications do not always await `login`. */
   async run(): Receipt {
-    const { old, principal, names, repeats, create, isThere } = this.#call
-    const first = this.#find(repeats?.overlapping[0])
-    if (first !== undefined) return await this.#join(first, old, this.#kept)
-    const own = create(this.#kept)
-    if (isThere(old) && principalIn(old) === principal) own.setReserved(SIGN_ON, old.reserved(SIGN_ON))
-    // A request that arrives after the first login only takes its listed attributes. It reads them now, because a limit may end that one.
-    const recent = old.key === undefined && names?.length ? this.#load(repeats?.recent) : undefined
+    const { names } = this.#call
+    return await (names === undefined ? this.#keepAll() : this.#keepListed(names))
+  }
+
+  /** The request gets a session of its own, with the values that its handler could check. */
+  async #keepListed(names: readonly string[]): Receipt {
+    const { old, sessions, repeats, isThere } = this.#call
+    const seen = old.isInvalidated ? [] : attributesOf(old, names)
+    // Standalone servers that share a database cannot tell whether a parallel login has ended a guest's session.
+    const mayBeReplaced = sessions.history.isStandalone && !sessions.hasAllLocally && principalIn(old) === undefined
+    const mayKeep = !this.#followsEnd || isThere(old) || mayBeReplaced === true
+    // A late second click has found no session. It reads the first login now, because a limit may end that one.
+    const recent = old.key === undefined && names.length > 0 ? (repeats?.recent ?? []) : []
+    const listedIn = (found: (Session | undefined)[]): Attributes =>
+      found
+        .filter(one => one !== undefined)
+        .slice(0, 1)
+        .flatMap(first => attributesOf(first, names))
+    const copied = listedIn(recent.map(login => this.#find(login)))
+    const loading = Promise.all(recent.map(login => this.#load(login)))
+    const own = this.#create([...copied, ...(mayKeep ? seen : [])], mayKeep)
     const receipt = await this.#logIn(own, old)
-    const source = await recent
-    for (const [name, value] of source && own.isValid ? attributesOf(source, names) : [])
-      if (!own.has(name)) own.set(name, value)
+    // The end of the old session can arrive before the notice of the login that has replaced it.
+    if (!mayKeep) await this.#announced
+    const late = !mayKeep && repeats?.isReplaced === true ? seen : copied.length > 0 ? [] : listedIn(await loading)
+    for (const [name, value] of own.isValid ? late : []) if (!own.has(name)) own.set(name, value)
+    return receipt
+  }
+
+  /** Stands in for a new id where the cluster cannot give one. As with a new id, the requests of a double click share one session. */
+  async #keepAll(): Receipt {
+    const { old, sessions, view, repeats, isThere } = this.#call
+    const stored = old.key === undefined ? undefined : sessions.find(old.id, view)
+    const kept = isThere(old) ? latestOf(old, stored?.principal === principalIn(old) ? stored : undefined) : []
+    const first = this.#find(repeats?.overlapping[0])
+    if (first !== undefined) return await this.#join(first, old, kept)
+    const own = this.#create(kept, isThere(old))
+    const receipt = await this.#logIn(own, old)
     // If this fails, both sessions stay valid.
     return (await this.#followEarlier(own).catch(() => undefined)) ?? receipt
   }
 
-  get #kept(): Attributes {
-    const { old, names, sessions, view, repeats, isThere } = this.#call
-    const stored = old.key === undefined || names?.length === 0 ? undefined : sessions.find(old.id, view)
-    if (isThere(old)) return latestOf(old, stored?.principal === principalIn(old) ? stored : undefined, names)
-    // A parallel login has replaced a guest's session. Standalone servers that share a database cannot tell why it has ended.
-    const isReplaced =
-      repeats?.isReplaced === true || (sessions.history.isStandalone === true && !sessions.hasAllLocally)
-    const isOfGuest = names !== undefined && !old.isInvalidated && principalIn(old) === undefined
-    return isOfGuest && isReplaced ? attributesOf(old, names) : []
+  #create(attributes: Attributes, mayKeepSignOn: boolean): Session {
+    const { old, principal, create } = this.#call
+    const own = create(attributes)
+    if (mayKeepSignOn && principalIn(old) === principal) own.setReserved(SIGN_ON, old.reserved(SIGN_ON))
+    return own
   }
 
   /** Moves on to the session of an earlier login that this member had not heard of, or had to load. */
@@ -110,18 +134,18 @@ export class ReplacingLogin {
   }
 
   async #logIn(session: Session, from: Session): Receipt {
-    const { principal, terms, sessions, users, repeats, switchTo, discard } = this.#call
+    const { principal, names, terms, sessions, users, repeats, switchTo, discard } = this.#call
     let switchBack: (() => void) | undefined
     let ended: { readonly receipt: Promise<unknown> | undefined } | undefined
+    const overlaps = (id: string | undefined): boolean => repeats?.overlapping.some(login => login.id === id) === true
     const replaces: ReplacedSession = {
       includes: ({ key, id }) =>
         key !== session.key &&
-        (key === from.key ||
-          key === presentOf(session).key ||
-          repeats?.overlapping.some(login => login.id === id) === true),
+        (key === from.key || key === presentOf(session).key || (names === undefined && overlaps(id))),
+      isDuplicate: id => names !== undefined && overlaps(id),
       announce: () => {
-        if (session.isNew && from.key !== undefined)
-          this.#announced ??= repeats?.announce(session, sessions.clusterMs())
+        if (session.isNew && (from.key !== undefined || repeats?.overlapping.length))
+          this.#announced ??= repeats?.announce(session, sessions.clusterMs(), this.#followsEnd)
       },
       written: () => {
         if (switchBack !== undefined) return
