@@ -11,7 +11,7 @@ import { warn } from '../base/warnings.js'
 import { resolveReplicaOptions, sleepMsOf } from '../replication/model/options.js'
 import type { ResolvedClusterOptions } from './cluster-options.js'
 
-/** While the queue is engaged, messages of the other members get so much extra time. Late timers would show the load too late. */
+/** While requests keep the process busy, messages of the other members get so much extra time. Late timers would show the load too late. */
 const EXTRA_MS = 100
 const REQUEST_STARTED = 'http.server.request.start'
 const RESPONSE_FINISHED = 'http.server.response.finish'
@@ -28,7 +28,8 @@ const NO_QUEUE = 'Or set the option requestQueue to true, and shed load at an ev
 /** The highest `maxLag` of toobusy-js that the long turns of the queue exceed by enough. */
 const MAX_LAG_MS = 100
 
-let shedsLate = false
+/** The loaded library that has switched the queue off. */
+let lateShedder: string | undefined
 
 /** All members of a process share its event loop, and so its queue. `isRequired`: one has set `requestQueue` to true. */
 const ofProcess: { isRequired: boolean; readonly queue: RequestQueue } = processWide('request-queue', () => ({
@@ -37,18 +38,21 @@ const ofProcess: { isRequired: boolean; readonly queue: RequestQueue } = process
     clock: new NodeClock(),
     mayEngage,
     overloaded: () => warn('TRIBELINE_OVERLOAD', QUEUEING),
+    prevented: () =>
+      warn('TRIBELINE_OVERLOAD', `The request queue is off, because ${lateShedder} is loaded. ${BLOCKED}. ${NO_QUEUE}`),
   }),
 }))
 
 /** The queue prevents the long delays at which some libraries begin to shed load. Those can be loaded at any time. */
 function mayEngage(): boolean {
-  if (ofProcess.isRequired || shedsLate) return ofProcess.isRequired
+  if (ofProcess.isRequired || lateShedder !== undefined) return ofProcess.isRequired
   // Bundlers would try to follow an imported `createRequire`.
   const loaded = process.getBuiltinModule('node:module').createRequire(process.execPath).cache ?? {}
-  shedsLate = Object.keys(loaded).some(path =>
+  const found = Object.keys(loaded).find(path =>
     path.endsWith('toobusy.js') ? loaded[path]?.exports.maxLag?.() > MAX_LAG_MS : /[\\/]under-pressure[\\/]/.test(path),
   )
-  return !shedsLate
+  lateShedder = found && (found.endsWith('toobusy.js') ? 'toobusy-js' : '@fastify/under-pressure')
+  return found === undefined
 }
 
 /** Gives a cluster its request queue, and finds the cause of its stalls until the result is cancelled. */

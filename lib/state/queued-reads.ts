@@ -16,7 +16,7 @@ export class QueuedReads {
   read<T>(key: string, read: () => T | Promise<T>): T | Promise<T> {
     const first = read()
     if (first instanceof Promise) return this.#queue.hold('cache', first)
-    const turn = this.#queue.enter('cache')
+    const turn = this.#queue.enterTogether('cache')
     if (turn === undefined) return first
     const reads = this.#waiting.get(key) ?? { count: 0 }
     this.#waiting.set(key, reads)

@@ -53,6 +53,33 @@ test.serial('with two servers, every response is right during a short rush', asy
   t.deepEqual(site.faults, {})
 })
 
+for (const visitors of [60, 110]) {
+  test.serial(
+    `with backup, every response is right while ${visitors} visitors fill turns that are not split`,
+    async t => {
+      const site = new Site(t, { options: { sessions: { manager: 'backup' } } })
+      await site.add(3)
+      await site.rush(visitors, MIXED)
+      await site.serve(3_000)
+      await site.calm()
+      t.deepEqual(site.faults, {})
+    },
+  )
+}
+
+for (const kind of ['guest', 'writer'] as const) {
+  test.serial(`the first overload by a ${kind} names the library that has switched the queue off`, async t => {
+    const site = new Site(t, { alsoLoads: '@fastify/under-pressure' })
+    const [busy] = await site.add(2)
+    await site.rush(150, [kind], busy)
+    await site.serve(300)
+    t.regex(
+      await busy!.worker.ask('warnings', null),
+      /queue is off, because @fastify\/under-pressure is loaded.*requestQueue/,
+    )
+  })
+}
+
 test.serial('an overloaded server says so, and a new one gets its sessions', async t => {
   const site = new Site(t, { renderMs: 40 })
   const [old] = await site.add()

@@ -141,9 +141,10 @@ for (const [title, headers] of [
   })
 }
 
-for (const [title, options, body, runs] of [
+for (const [title, options, body, runs, pages = 12] of [
   ['GET without a cookie', {}, '', false],
   ['GET with a cookie', { headers: { cookie: 'a=b' } }, '', true],
+  ['GET with a cookie, after 5 s,', { headers: { cookie: 'a=b' } }, '', false, 62],
   ['POST', { method: 'POST' }, '', true],
   ['POST with a body', { method: 'POST' }, 'csrf=token', true],
 ] as const) {
@@ -152,7 +153,7 @@ for (const [title, options, body, runs] of [
     const sessions = session({ cluster, secret })
     const bodies: unknown[] = []
     const port = await listen(t, (req, res) => {
-      void backlog(cluster, 12)
+      void backlog(cluster, pages)
       sessions(req, res, async () => res.end(String(bodies.push(body && (await text(req))))))
       sent.destroy()
     })
@@ -163,7 +164,63 @@ for (const [title, options, body, runs] of [
   })
 }
 
-test.serial('over HTTP/2, a request waits only if it has no unread body', async t => {
+type Step = (req: IncomingMessage, res: ServerResponse, next: () => void) => unknown
+
+const STEPS: Record<string, (cluster: Cluster) => Step> = {
+  'the middleware': cluster => session({ cluster, secret }),
+  'a session store': cluster => (_req, _res, next) => new TribelineStore({ cluster }).get('unknown', next),
+  'a cache': cluster => {
+    const cache = new KeyvTribeline({ cluster })
+    return (_req, _res, next) => cache.get('key').then(next)
+  },
+  'the middleware and then for another member': cluster => (req, res, next) =>
+    session({ cluster, secret })(req, res, () => sessionOf(req)!.login('ann').then(next)),
+}
+
+for (const [title, stepOf] of Object.entries(STEPS)) {
+  for (const hangUp of ['destroy', 'resetAndDestroy'] as const) {
+    test.serial(`a handler that has waited for ${title} gets close and the address after ${hangUp}`, async t => {
+      const cluster = await start(t)
+      await start(t, { membership: { service: 'static', members: [`127.0.0.1:${cluster.channel.local.port}`] } })
+      await until(() => cluster.members.length > 0)
+      const step = stepOf(cluster)
+      await cluster.map('keyv').ready
+      const seen: unknown[] = []
+      const port = await listen(t, (req, res) => {
+        void backlog(cluster, 9)
+        step(req, res, () => {
+          seen.push(req.socket.remoteAddress)
+          for (const stream of [req, res]) stream.on('close', () => seen.push('close'))
+        })
+        sent.socket![hangUp]()
+      })
+      const sent = request({ host: '127.0.0.1', port, headers: { cookie: 'a=b' } }).end()
+      await once(sent, 'error')
+      await until(() => seen.length === 3)
+      t.deepEqual(seen, ['127.0.0.1', 'close', 'close'])
+    })
+  }
+}
+
+test.serial('a call that the handler does not await leaves its connection usable', async t => {
+  const cluster = await start(t)
+  const cache = new KeyvTribeline({ cluster })
+  await cache.get('key')
+  let read: Promise<unknown> | undefined
+  const port = await listen(t, (_req, res) => {
+    read ??= Promise.all([backlog(cluster, 25), cache.get('key')])
+    res.end(String(queueOf(cluster)!.waitMs > 0))
+  })
+  const socket = new Socket().connect(port, '127.0.0.1')
+  await once(socket, 'connect')
+  for (const _ of [1, 2]) {
+    socket.write('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')
+    t.regex(String(await once(socket, 'data')), /true$/)
+  }
+  await read
+})
+
+test.serial('over HTTP/2, a request waits only if it has no unread body and is no event stream', async t => {
   const cluster = await start(t)
   const sessions = session({ cluster, secret })
   const server = createHttp2Server(async (req, res) => {
@@ -178,6 +235,7 @@ test.serial('over HTTP/2, a request waits only if it has no unread body', async 
   t.teardown(() => client.close(() => server.close()))
   const post = (path: string): Promise<string> => text(client.request({ ':method': 'POST', ':path': path }).end('body'))
   t.deepEqual([await text(client.request()), await post('/'), await post('/parsed')], ['true', 'false', 'true'])
+  t.is(await text(client.request({ accept: 'text/event-stream' })), 'false')
 })
 
 test.serial('a queued request continues while process.nextTick is faked', async t => {
@@ -211,12 +269,43 @@ test.serial('queued reads of a cache see the writes of the requests ahead of the
   const cluster = await start(t)
   const cache = new KeyvTribeline({ cluster })
   await cache.set('count', 0)
-  // Code that the queue has just released would not wait again.
-  await delay(0)
-  void backlog(cluster, 1)
-  await Promise.all(Array.from({ length: 50 }, async () => cache.set('count', (await cache.get<number>('count'))! + 1)))
+  const port = await listen(t, async (req, res) => {
+    queueOf(cluster)!.engage()
+    if (req.url === '/add') await cache.set('count', (await cache.get<number>('count'))! + 1)
+    res.end()
+  })
+  const browser = new Browser(port)
+  for (const url of ['/', '/add']) await Promise.all(Array.from({ length: 50 }, () => browser.get(url)))
   t.is(await cache.get('count'), 50)
 })
+
+for (const call of ['read', 'write', 'hit'] as const) {
+  test.serial(`100 ${call}s that a request starts in one tick continue in one tick`, async t => {
+    const cluster = await start(t)
+    const [cache, limiter] = [new KeyvTribeline({ cluster }), new RateLimitStore({ cluster })]
+    const calls = {
+      read: (key: string) => cache.get(key),
+      write: (key: string) => cache.set(key, 1),
+      hit: (key: string) => limiter.increment(key),
+    }
+    await calls[call]('first')
+    const port = await listen(t, async (req, res) => {
+      if (req.url === '/later') await delay(1)
+      queueOf(cluster)!.engage()
+      let [batches, isOpen] = [0, false]
+      // DataLoader collects its keys in this way.
+      const load = (): void => {
+        if (isOpen) return
+        batches++
+        isOpen = true
+        queueMicrotask(() => process.nextTick(() => (isOpen = false)))
+      }
+      await Promise.all(Array.from({ length: 100 }, (_, key) => calls[call](`${key}`).then(load)))
+      res.end(`${batches}`)
+    })
+    for (const path of ['/', '/later']) t.is((await httpGet(port, path, {})).text, '1')
+  })
+}
 
 test.serial('a drain waits for queued requests, even if it does not know their server', async t => {
   const cluster = await start(t)

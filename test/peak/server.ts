@@ -25,6 +25,8 @@ export interface Application {
   readonly hasStore?: boolean
   /** Sheds load with the settings of that library's README. */
   readonly shedder?: 'toobusy-js' | '@fastify/under-pressure'
+  /** A library that is loaded, but not used. */
+  readonly alsoLoads?: string
   /** Replaces the library's limit. */
   readonly maxEventLoopDelay?: number
   /** Each page awaits a query of 5 ms before it renders. So many queries run at once. */
@@ -39,6 +41,7 @@ export interface PeakOrders {
   open(config: Application & { name: string; group: LoopbackGroup }): Promise<number>
   fill(sessions: { count: number; bytes: number }): Promise<void>
   size(_: null): number
+  warnings(_: null): string
   /** Resolves to the number of connections that were cut, and of sessions that were not handed over. */
   drain(_: null): Promise<number>
 }
@@ -46,6 +49,7 @@ export interface PeakOrders {
 const secret = 'a secret that all servers of the site share'
 const load = createRequire(import.meta.url)
 const server = createServer()
+const warnings: string[] = []
 let cluster: Cluster
 
 /** It uses no CPU, so each server behaves as if it had a core of its own. */
@@ -120,7 +124,9 @@ async function inRedis(): Promise<ClusterOptions> {
 
 serve<PeakOrders>({
   async open({ name, group, ...application }) {
-    const { options, hasRedis, shedder } = application
+    const { options, hasRedis, shedder, alsoLoads } = application
+    if (alsoLoads) load(alsoLoads)
+    process.on('warning', ({ message }) => warnings.push(message))
     process.on('warning', warning => tell((warning as { code?: string }).code))
     cluster = await createCluster({
       ...loopbackOptions(name, group),
@@ -144,6 +150,7 @@ serve<PeakOrders>({
     for (let stored = 0; stored < count; stored += 100)
       await Promise.all([...Array.from({ length: 100 }, store), delay(0)])
   },
+  warnings: () => warnings.join('\n'),
   size: () => cluster.sessions.size,
   async drain() {
     const { connectionsCut, undelivered } = await cluster.drain({ server, graceMs: 500 })

@@ -35,6 +35,7 @@ const VISITS: Record<Kind, Visit> = {
     ['delete', 'true'],
     ['get', 'undefined'],
   ],
+  writer: () => [['set', 'true']],
   limiter: () => ['1', '2', '3'].map(hits => ['hit', hits]),
   /** Its page is behind the session middleware. */
   guest: () => [['read', 'nobody']],
@@ -43,7 +44,7 @@ const VISITS: Record<Kind, Visit> = {
 }
 
 /** A kind of visitor. */
-export type Kind = 'browser' | 'api' | 'cache' | 'limiter' | 'guest' | 'public'
+export type Kind = 'browser' | 'api' | 'cache' | 'writer' | 'limiter' | 'guest' | 'public'
 
 /** A process of the site. */
 export interface Server {

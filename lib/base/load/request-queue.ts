@@ -1,13 +1,12 @@
 import type { IncomingMessage } from 'node:http'
 import { QueueMap } from '../collections/queue-map.js'
 import type { Clock } from '../runtime/runtime.js'
-import { keepBody, mustNotWait } from './waiting-request.js'
+import { hasUnreadBody, mustNotWait, pauseConnection } from './waiting-request.js'
 
-/**
- * After requests have filled a turn of `turnMs`, the queue is engaged for `forMs`. Requests then run at the end of their turn, when the
- * messages of the other members have been read.
- */
-const ENGAGED = { turnMs: 50, forMs: 2_000 }
+/** From this length of a turn on, the messages of the other members need extra time. */
+const BUSY_TURN_MS = 50
+/** For how long a sign of load counts. */
+const RECENT_MS = 2_000
 /** At first only turns beyond this length are split, so that an application that sheds load by the event loop delay sees that delay. */
 const LONG_TURN_MS = 350
 /** If a backlog lasts for `afterMs`, nobody sheds load, and the turns become short. They stay so while requests wait for `waitMs`. */
@@ -36,6 +35,16 @@ interface QueueDeps {
   mayEngage(): boolean
   /** Called when the process becomes overloaded. */
   overloaded(): void
+  /** Called after a long turn, if the queue may not engage. */
+  prevented(): void
+}
+
+/** One callback of the event loop with its promises. That is usually the work of one request. */
+interface Tick {
+  /** The request that a server has read in it. */
+  readonly arriving?: IncomingMessage
+  /** The wait that its calls share. */
+  wait?: Promise<void> | undefined
 }
 
 interface Turn {
@@ -60,12 +69,15 @@ export class RequestQueue {
   /** How many requests the next turn can serve. */
   #callbacks = SPARE_CALLBACKS
   readonly #unmeasured = { idleMs: -1, sinceMs: 0, calls: 0 }
+  /** Until then, all requests pass through the queue. They run at the end of a turn, after the messages of the other members. */
   #engagedUntilMs = -Infinity
+  #busyAtMs = -Infinity
   /** For how long requests have kept queueing. */
   #backlogMs = 0
   #longWaitAtMs = -Infinity
   #requestAtMs = -Infinity
-  #arriving: IncomingMessage | undefined
+  #tick: Tick | undefined
+  #released: IncomingMessage | undefined
   /** When the request that is running now was released. */
   #releasedAtMs: number | undefined
 
@@ -80,17 +92,20 @@ export class RequestQueue {
 
   /** The request to which the running code belongs, if it has just been read. */
   get arriving(): IncomingMessage | undefined {
-    return this.#arriving
+    return this.#tick?.arriving
   }
 
-  /** Call it when a server has read a request. Returns whether the queue is engaged. */
+  /** The request to which the running code belongs, if it has just been read or released. */
+  get request(): IncomingMessage | undefined {
+    return this.isServing ? this.#released : this.arriving
+  }
+
+  /** Call it when a server has read a request. Returns whether the process is busy. */
   arrive(request: IncomingMessage): boolean {
-    const { clock } = this.#deps
-    // A tick that a promise schedules comes after all other promises, and before the next socket is read.
-    if (this.#arriving === undefined) void Promise.resolve().then(() => clock.next(() => (this.#arriving = undefined)))
-    this.#arriving = request
-    this.#requestAtMs = clock.monotonic()
-    return this.#isEngaged(this.#requestAtMs)
+    const nowMs = this.#deps.clock.monotonic()
+    this.#beginTick({ arriving: request })
+    this.#requestAtMs = nowMs
+    return nowMs - this.#busyAtMs < RECENT_MS || this.#isEngaged(nowMs)
   }
 
   /** How long the oldest request has waited. */
@@ -99,8 +114,11 @@ export class RequestQueue {
     return nowMs - Math.min(...this.#lanes.map(lane => (lane.size === 0 ? nowMs : lane.get(lane.oldest()!)!)))
   }
 
-  /** Call it before the application gets to work on a request. Returns no promise if it may do so at once. Never rejects. */
-  enter(name: Lane, request: IncomingMessage | undefined = this.#arriving): Promise<void> | undefined {
+  /**
+   * Call it before the application gets to work on a request. Returns no promise if it may do so at once. Never rejects.
+   * `mayDrop`: the caller drops abandoned requests, so it must see a hang-up.
+   */
+  enter(name: Lane, request: IncomingMessage | undefined = this.arriving, mayDrop = false): Promise<void> | undefined {
     if (this.isServing) return undefined
     const nowMs = this.#deps.clock.monotonic()
     if (name === 'session') this.#requestAtMs = nowMs
@@ -109,31 +127,57 @@ export class RequestQueue {
       this.arrive(request)
       return undefined
     }
-    if (!this.#isEngaged(nowMs) && !(this.#isTurnLong(nowMs) && this.engage())) return undefined
-    const lane = this.#lanes[LANES.indexOf(this.#arriving ? 'new' : name)]!
+    if (!this.#isEngaged(nowMs) && !(this.#measureTurn(nowMs) >= LONG_TURN_MS && this.engage(0))) return undefined
+    const lane = this.#lanes[LANES.indexOf(this.arriving ? 'new' : name)]!
     if (lane.size >= LANE_MAX) releaseOldest(lane)
     const turn = this.#turn ?? this.#beginTurn(nowMs, this.#callbacks)
     turn.arrived++
-    const wait = new Promise<void>(resolve => lane.set(resolve, nowMs))
-    if (request !== undefined) keepBody(request, wait)
+    const resume = request && (!mayDrop || hasUnreadBody(request)) ? pauseConnection(request) : undefined
+    return new Promise(resolve => {
+      const release = (): void => {
+        this.#released = request
+        resolve(resume?.())
+      }
+      lane.set(release, nowMs)
+    })
+  }
+
+  /** As {@link enter}, for a store's call. The calls of one tick continue in one tick, because libraries such as DataLoader batch by it. */
+  enterTogether(name: Lane, request?: IncomingMessage, tick: Tick | undefined = this.#tick): Promise<void> | undefined {
+    if (tick?.wait !== undefined) return tick.wait
+    const wait = this.enter(name, request)
+    if (wait === undefined) return undefined
+    const shared = tick ?? this.#beginTick({})
+    shared.wait = wait
+    void wait.then(() => (shared.wait = undefined))
     return wait
   }
 
   /** Holds back the result of a store's call. The call itself is not delayed, so calls take effect in their order. */
-  hold<T>(name: Lane, result: T | Promise<T>, request: IncomingMessage | undefined = this.#arriving): T | Promise<T> {
-    if (!(result instanceof Promise)) return this.enter(name, request)?.then(() => result) ?? result
-    const lane = this.isServing || name === 'resumed' ? 'resumed' : this.#arriving ? 'new' : name
-    return result.then(value => this.hold(lane, value, request))
+  hold<T>(name: Lane, result: T | Promise<T>): T | Promise<T> {
+    if (!(result instanceof Promise)) return this.enterTogether(name)?.then(() => result) ?? result
+    const lane = this.isServing || name === 'resumed' ? 'resumed' : this.arriving ? 'new' : name
+    const [request, tick, resume] = [this.request, this.#tick ?? this.#beginTick({}), this.keepPaused()]
+    // A page that only writes may have rendered before this call.
+    const nowMs = this.#deps.clock.monotonic()
+    if (!this.#isEngaged(nowMs)) this.#measureTurn(nowMs)
+    if (resume !== undefined) result.then(resume, resume)
+    return result.then(value => this.enterTogether(lane, request, tick)?.then(() => value) ?? value)
+  }
+
+  /** Call it if a request goes on to wait for another process. If it has just been released, its client may have hung up long ago. */
+  keepPaused(): (() => void) | undefined {
+    return this.isServing ? pauseConnection(this.#released) : undefined
   }
 
   /** Has the next requests wait, if that is allowed. Call it when many are about to continue at once. */
-  engage(): boolean {
+  engage(forMs: number = RECENT_MS): boolean {
     const nowMs = this.#deps.clock.monotonic()
     if (!this.#isEngaged(nowMs)) {
       if (!this.#deps.mayEngage()) return false
       this.#backlogMs = 0
     }
-    this.#engagedUntilMs = nowMs + ENGAGED.forMs
+    this.#engagedUntilMs = Math.max(this.#engagedUntilMs, nowMs + forMs)
     return true
   }
 
@@ -149,20 +193,32 @@ export class RequestQueue {
     return nowMs < this.#engagedUntilMs || (this.#turn !== undefined && !this.#isEmpty)
   }
 
-  #isTurnLong(nowMs: number): boolean {
+  #beginTick(tick: Tick): Tick {
+    const { clock } = this.#deps
+    // A callback that a promise schedules comes after all other promises, and before the next socket is read.
+    if (this.#tick === undefined) void Promise.resolve().then(() => clock.next(() => (this.#tick = undefined)))
+    this.#tick = tick
+    return tick
+  }
+
+  /** Returns the length of the running turn so far, or 0 if it is not measured yet. */
+  #measureTurn(nowMs: number): number {
     // A process that only runs jobs is left alone.
-    if (nowMs - this.#requestAtMs > ENGAGED.forMs) return false
-    if (this.#turn !== undefined) return nowMs - this.#turn.beganMs >= ENGAGED.turnMs
+    if (nowMs - this.#requestAtMs > RECENT_MS) return 0
+    if (this.#turn !== undefined) {
+      if (nowMs - this.#turn.beganMs >= BUSY_TURN_MS) this.#busyAtMs = nowMs
+      return nowMs - this.#turn.beganMs
+    }
     const work = this.#unmeasured
     const idleMs = this.#deps.clock.idleMs()
     if (idleMs === work.idleMs) {
-      if (++work.calls < UNMEASURED.calls && nowMs - work.sinceMs < UNMEASURED.ms) return false
-      this.#beginTurn(nowMs, 0)
+      if (++work.calls < UNMEASURED.calls && nowMs - work.sinceMs < UNMEASURED.ms) return 0
+      this.#beginTurn(Math.max(work.sinceMs, nowMs - UNMEASURED.ms), 0)
     }
     work.idleMs = idleMs
     work.sinceMs = nowMs
     work.calls = 0
-    return false
+    return 0
   }
 
   /**
@@ -201,7 +257,7 @@ export class RequestQueue {
   #endService(): number {
     const nowMs = this.#deps.clock.monotonic()
     this.#current.usedMs += nowMs - (this.#releasedAtMs ?? nowMs)
-    this.#releasedAtMs = undefined
+    this.#releasedAtMs = this.#released = undefined
     return nowMs
   }
 
@@ -210,11 +266,14 @@ export class RequestQueue {
     const turnMs = nowMs - beganMs
     const isWaitLong = this.waitMs >= OVERLOADED.waitMs
     if (isWaitLong) this.#longWaitAtMs = nowMs
-    if (isWaitLong || turnMs >= ENGAGED.turnMs) this.engage()
+    if (turnMs >= BUSY_TURN_MS) this.#busyAtMs = nowMs
+    if (isWaitLong) this.engage()
+    // Results that arrive together have all continued before the first page renders, so only the next such turn can be split.
+    else if (turnMs >= LONG_TURN_MS && !this.engage(Math.min(turnMs, RECENT_MS))) this.#deps.prevented()
     this.#turn = undefined
     this.#callbacks = 2 * served + SPARE_CALLBACKS
     if (!this.#isEmpty) this.#beginTurn(nowMs, this.#callbacks, otherMs < turnMs / 4)
-    if (this.#isOverloaded && nowMs - this.#longWaitAtMs < ENGAGED.forMs) return
+    if (this.#isOverloaded && nowMs - this.#longWaitAtMs < RECENT_MS) return
     if (this.#isOverloaded || !isWaitLong) this.#backlogMs = 0
     // While few requests arrive, the application may be shedding the others. A pause counts as one turn.
     else if (2 * arrived >= served) this.#backlogMs += Math.min(turnMs, LONG_TURN_MS)

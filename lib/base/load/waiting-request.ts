@@ -1,17 +1,20 @@
-// A wait in the request queue must not cost a request any of its input.
-import type { IncomingMessage } from 'node:http'
+// A wait in the request queue must not cost a request any of its input or events.
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Http2ServerRequest } from 'node:http2'
-import { Readable } from 'node:stream'
+import { PairedSocket } from '../runtime/node-socket.js'
 
-const paused = new WeakSet<object>()
+/** By response, the waits that keep its connection paused. */
+const pauses = new WeakMap<ServerResponse, Set<() => void>>()
 
 /**
- * Whether input could be lost during a wait: the first messages of a WebSocket, a body to which somebody listens already, or a body
- * that {@link keepBody} cannot protect, because HTTP/2 shares its connection.
+ * Whether something could be lost during a wait: the first messages of a WebSocket, a body to which somebody listens already, or
+ * what {@link pauseConnection} cannot protect with HTTP/2 and AJP.
  */
 export function mustNotWait(request: IncomingMessage): boolean {
-  if (request.headers.upgrade?.toLowerCase() === 'websocket') return true
-  return (request.readableFlowing === true || request.httpVersionMajor === 2) && hasUnreadBody(request)
+  const { headers, httpVersionMajor, readableFlowing, socket } = request
+  if (headers.upgrade?.toLowerCase() === 'websocket') return true
+  if (headers.accept === 'text/event-stream' && (httpVersionMajor === 2 || socket instanceof PairedSocket)) return true
+  return (readableFlowing === true || httpVersionMajor === 2) && hasUnreadBody(request)
 }
 
 /** Whether the request has a body that the application has not read to its end. */
@@ -21,13 +24,34 @@ export function hasUnreadBody(request: IncomingMessage & Partial<Pick<Http2Serve
   return !readableEnded && (hasUnknownLength || Number(headers['content-length']) > 0)
 }
 
-/** Node discards an unread body when it sees that the client has hung up. So the connection is not read during the wait. */
-export function keepBody(request: IncomingMessage, wait: Promise<void>): void {
-  const { socket } = request
-  // An injected request has no real socket.
-  if (!hasUnreadBody(request) || !(socket instanceof Readable) || paused.has(socket)) return
-  const pause = (): void => void socket.pause()
-  // Node resumes the socket at the end of the body.
-  paused.add(socket.on('resume', pause).pause())
-  void wait.then(() => paused.delete(socket.off('resume', pause).resume()))
+/** The response that the connection of a request is about to send for it. Undefined for an upgrade, and with HTTP/2. */
+export function pendingResponseOf(request: IncomingMessage | undefined): ServerResponse | undefined {
+  const response = (request?.socket as { _httpMessage?: ServerResponse | null } | undefined)?._httpMessage
+  return response && response.req === request ? response : undefined
+}
+
+/**
+ * When Node sees that a client has hung up, it emits `close`, and discards the unread body and the client's address. A handler that
+ * starts later would miss all three. So the connection is not read until the result is called, or the response is sent.
+ */
+export function pauseConnection(request: IncomingMessage | undefined): (() => void) | undefined {
+  const response = pendingResponseOf(request)
+  if (response === undefined) return undefined
+  const { socket } = response.req
+  const waits = pauses.get(response) ?? new Set()
+  const resume = (): void => void (waits.delete(resume) && waits.size === 0 && socket.resume())
+  // Node resumes the socket at the end of the body. It reads again at that event, even if the stream is no longer flowing by then.
+  const pause = (): void => void (waits.size > 0 && Object.assign(socket, { readableFlowing: true }).pause())
+  if (!pauses.has(response)) {
+    // The socket remembers the address, which the operating system forgets if the client resets the connection.
+    void socket.remoteAddress
+    socket.on('resume', pause)
+    response.once('finish', () => {
+      socket.off('resume', pause)
+      for (const end of waits) end()
+    })
+  }
+  pauses.set(response, waits.add(resume))
+  pause()
+  return resume
 }

@@ -64,12 +64,16 @@ export function getInTurn<T extends unknown[]>(
   queue: RequestQueue | undefined,
   callback: Callback<T> | undefined,
   get: (done: Callback<T> | undefined) => void,
-  request: IncomingMessage | undefined = queue?.arriving,
+  request: IncomingMessage | undefined = queue?.request,
 ): void {
   if (callback === undefined || queue === undefined) return get(callback)
   callInTurn(queue.enter('session', request), () => {
     let hasReturned = false
-    get((...result) => callInTurn(hasReturned ? queue.enter('resumed', request) : undefined, () => callback(...result)))
+    const resume = queue.keepPaused()
+    get((...result) => {
+      resume?.()
+      callInTurn(hasReturned ? queue.enter('resumed', request) : undefined, () => callback(...result))
+    })
     hasReturned = true
   })
 }

@@ -76,9 +76,11 @@ export class KoaSessionStore {
     const { req } = (ctx ?? {}) as Partial<Context>
     const queue = req && queueOfStore(this.#stored)
     let view: Session | undefined
+    let resume: (() => void) | undefined
     try {
       const wait = this.#stored.start.now === undefined ? this.#stored.start.wait() : queue?.enter('session', req)
       if (wait !== undefined) await wait
+      resume = queue?.keepPaused()
       if (!(await untilFresh(this.#stored.sessions))) throw pausedTooOften()
       await this.#stored.load(key)
       view = this.#stored.findLoaded(key)
@@ -86,6 +88,8 @@ export class KoaSessionStore {
       this.#stored.countFailure('read_failed', error)
       endTrace?.(error)
       throw error
+    } finally {
+      resume?.()
     }
     endTrace?.()
     this.#stored.guards.arrive(visit, key, view)

@@ -2,6 +2,8 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { setImmediate as settled } from 'node:timers/promises'
 import test from 'ava'
 import { type Lane, RequestQueue } from '../../../../lib/base/load/request-queue.js'
+import { SimRandom } from '../../../../lib/testing/sim-random.js'
+import { seeds } from '../../../helpers/seed.js'
 
 /** An event loop in which only pages take time. */
 class Loop {
@@ -9,6 +11,7 @@ class Loop {
   idleMs = 0
   mayEngage = true
   overloads = 0
+  prevented = 0
   callbacks: (() => void)[] = []
   /** The requests that the next turn reads. */
   readonly input: (() => unknown)[] = []
@@ -21,6 +24,7 @@ class Loop {
     },
     mayEngage: () => this.mayEngage,
     overloaded: () => this.overloads++,
+    prevented: () => this.prevented++,
   })
 
   async page(lane: Lane = 'session'): Promise<void> {
@@ -66,6 +70,37 @@ test('below saturation, no request waits and no callback is scheduled', async t 
   }
 })
 
+test('two logins of 80 ms give the messages extra time, and no request waits', async t => {
+  const loop = new Loop()
+  const login = (): void => {
+    t.is(loop.queue.enter('session'), undefined)
+    loop.nowMs += 80
+  }
+  t.false(loop.queue.arrive({ headers: {} } as never))
+  loop.input.push(login, login)
+  await loop.run(200)
+  t.true(loop.queue.arrive({ headers: {} } as never))
+  login()
+})
+
+for (const pageMs of [2, 10, 25, 40]) {
+  test(`at 70 % load with pages of ${pageMs} ms, hardly any request waits`, async t => {
+    for (const seed of seeds(1)) {
+      const [loop, random] = [new Loop(), new SimRandom(seed)]
+      let [waited, nextMs] = [0, 0]
+      for (let request = 0; request < 5_000; request++) {
+        loop.input.push(async () => {
+          await loop.queue.enter('session')?.then(() => waited++)
+          loop.nowMs += pageMs
+        })
+        nextMs -= (Math.log((random.uint32() + 1) / 2 ** 32) * pageMs) / 0.7
+        await loop.run(nextMs - loop.nowMs)
+      }
+      t.true(waited < 250, `${waited} of 5,000`)
+    }
+  })
+}
+
 for (const visitors of [4, 10, 20, 30]) {
   test(`the turns of ${visitors} visitors keep their length, so that load shedding sees them`, async t => {
     const loop = new Loop()
@@ -105,11 +140,12 @@ test('jobs do not engage the queue of a process without requests', async t => {
   t.deepEqual([await loop.run(6_000, { announces: false }), loop.overloads], [1_300, 0])
 })
 
-test('a queue that may not engage changes nothing', async t => {
+test('a queue that may not engage changes nothing, and says so', async t => {
   const loop = Object.assign(new Loop(), { mayEngage: false })
   loop.crowd(130)
   await loop.run(5_000)
   t.is(await loop.run(1_000), 1_300)
+  t.true(loop.prevented > 0)
 })
 
 test('new requests keep their order and their context, whichever store they call', async t => {
@@ -152,13 +188,14 @@ for (const [lane, announces] of [
   })
 }
 
-test('results that arrive together continue in several turns', async t => {
+test('results that arrive together for separate requests continue in several turns, from the second time on', async t => {
   const loop = new Loop()
-  const reply = new Promise<void>(resolve => loop.callbacks.push(resolve))
-  loop.queue.engage()
-  for (let call = 0; call < 130; call++)
-    void Promise.resolve(loop.queue.hold('cache', reply)).then(() => (loop.nowMs += 10))
-  t.is(await loop.run(2_000), 350)
+  for (const expectedMs of [1_300, 350]) {
+    const reply = new Promise<void>(resolve => loop.callbacks.push(() => loop.input.push(resolve)))
+    const page = (): unknown => Promise.resolve(loop.queue.hold('cache', reply)).then(() => (loop.nowMs += 10))
+    loop.input.push(...Array.from({ length: 130 }, () => page))
+    t.is(await loop.run(1_400), expectedMs)
+  }
 })
 
 test('work that bypasses the queue leaves it half of the time', async t => {

@@ -2,7 +2,8 @@ import type { IncomingMessage } from 'node:http'
 import { SessionUnavailableError } from '../../../../base/errors.js'
 import { queueOf } from '../../../../base/load/member-load.js'
 import type { RequestQueue } from '../../../../base/load/request-queue.js'
-import { steadyMs } from '../../../../base/runtime/node-clock.js'
+import { pauseConnection } from '../../../../base/load/waiting-request.js'
+import { NodeClock, steadyMs } from '../../../../base/runtime/node-clock.js'
 import type { EndTrace } from '../../../../base/trace.js'
 import { traceLoad } from '../../../../sessions/session/diagnostics.js'
 import type { Session } from '../../../../sessions/session/session.js'
@@ -22,6 +23,8 @@ import { ALL_SEEN, type ReadYourWrites, type Unseen } from './read-your-writes.j
 const LOADS_MAX = 3
 /** After this time in the request queue, every `GET` is dropped if its client has hung up. */
 const ABANDONED_MS = 5_000
+
+const clock = new NodeClock()
 
 type Client = GateRequest<unknown>
 
@@ -54,18 +57,27 @@ export class RequestWaits {
   /** Returns no promise if there is nothing to wait for. Never rejects. */
   admit(client: Client): Admission | Promise<Admission> {
     const endTrace = traceLoad(this.#deps.loader === 'gate' ? 'middleware' : 'routeCookie')
-    const turn = this.#queue?.enter('session', nodeRequestOf(client))
+    const turn = this.#queue?.enter('session', nodeRequestOf(client), true)
     const admission = turn === undefined ? this.#admitInTurn(client) : this.#admitAfter(turn, client)
     if (endTrace !== undefined) endWith(admission, endTrace)
     return admission
   }
 
   async #admitAfter(turn: Promise<void>, client: Client): Promise<Admission> {
-    const beganMs = steadyMs()
+    const request = nodeRequestOf(client)
+    const mayBeDropped = request !== undefined && (client.method === 'GET' || client.method === 'HEAD')
+    // With a cookie, it may be a logout.
+    let matters = !mayBeDropped || client.header('cookie') !== undefined
+    const resume = matters ? pauseConnection(request ?? this.#queue?.arriving) : undefined
+    const giveUp = (): void => {
+      matters = false
+      resume?.()
+    }
+    const timer = matters && mayBeDropped ? clock.setTimer(ABANDONED_MS, giveUp) : undefined
     await turn
     const admission = await this.#admitInTurn(client)
-    const mayBeLogout = client.header('cookie') !== undefined && steadyMs() - beganMs < ABANDONED_MS
-    const matters = mayBeLogout || (client.method !== 'GET' && client.method !== 'HEAD')
+    timer?.cancel()
+    resume?.()
     return admission.kind === 'proceed' && matters ? { outlivesClient: true, ...admission } : admission
   }
 
@@ -77,7 +89,7 @@ export class RequestWaits {
   /** The waits of many requests end together, and their handlers must not all run in that turn of the event loop. */
   async #resume(decided: Promise<Admission>, client: Client): Promise<Admission> {
     const admission = await decided
-    const turn = admission.kind === 'proceed' ? this.#queue?.enter('resumed', nodeRequestOf(client)) : undefined
+    const turn = admission.kind === 'proceed' ? this.#queue?.enter('resumed', nodeRequestOf(client), true) : undefined
     if (turn === undefined) return admission
     await turn
     const { sessions } = this.#deps

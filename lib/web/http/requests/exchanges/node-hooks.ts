@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { pendingResponseOf } from '../../../../base/load/waiting-request.js'
 import { ResponseOutlet } from '../respond/response-outlet.js'
 import type { NodeExchange } from './node-exchange.js'
 
@@ -44,6 +45,5 @@ export function attach(exchange: NodeExchange, req: IncomingMessage, res: Server
 
 /** The response of a request. Express puts it on the request. With other frameworks only the socket knows it. */
 export function nodeResponseOf(req: IncomingMessage | undefined): ServerResponse | undefined {
-  const { res, socket } = (req ?? {}) as { res?: ServerResponse; socket?: { _httpMessage?: ServerResponse | null } }
-  return res ?? (req !== undefined && socket?._httpMessage?.req === req ? socket._httpMessage : undefined)
+  return (req as { res?: ServerResponse } | undefined)?.res ?? pendingResponseOf(req)
 }
