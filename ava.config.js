@@ -2,7 +2,6 @@ import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, dirname, resolve, sep } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { multicastProblem } from './dist/examples/demo/multicast.js'
-import { IS_SHORT, SEED } from './dist/test/helpers/seed.js'
 
 // On Node 20, V8's optimizer took 40 % of the CPU time, because tests end before its work pays.
 // Without inlining they need a sixth less.
@@ -136,15 +135,10 @@ function pathOf(file) {
   return longest
 }
 
-/** A short run takes every second file of a worker that has many, so that the quick checks stay within 15 minutes. */
-function sampleOf(files) {
-  return IS_SHORT && files.length > 10 ? files.filter((_, at) => (at + SEED) % 2 === 0) : files
-}
-
 function writeEntry(suite, [name, [atOnce, ...paths]]) {
   const entry = resolve(`dist/suites/${suite}/${name}.js`)
   const lines = [
-    ...sampleOf(FILES.filter(file => paths.includes(pathOf(file)))).map(file => `import '../../test/${file}'`),
+    ...FILES.filter(file => paths.includes(pathOf(file))).map(file => `import '../../test/${file}'`),
     `import { takeTurns } from '../../test/helpers/take-turns.js'`,
     `takeTurns(${atOnce})`,
   ]

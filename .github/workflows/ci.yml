@@ -22,7 +22,7 @@ jobs:
   quick:
     name: Quick checks
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 45
     container:
       image: node:20.20.2-bookworm
       options: --privileged --init
