@@ -27,8 +27,10 @@ export function inOwnRealm(value: unknown, copies: Map<object, object> = new Map
   const names = Object.keys(value)
   for (const name of copy instanceof Error ? ['name', 'message', 'cause', ...names] : names) {
     // A getter, so that a field that throws does so where the encoder expects it.
+    const get = (): unknown => own(Reflect.get(value, name))
     Object.defineProperty(copy, name, {
-      get: () => own(Reflect.get(value, name)),
+      // Data named `toJSON` becomes a method that changes nothing, and that is itself encoded as the data.
+      get: name === 'toJSON' ? () => Object.assign(() => copy, { toJSON: get }) : get,
       enumerable: Object.prototype.propertyIsEnumerable.call(value, name),
       configurable: true,
     })
