@@ -41,7 +41,7 @@ export interface KeyList extends Named {
   readonly keys: readonly ListedKey[]
   /** Whether there are more keys than the listed ones. */
   readonly more: boolean
-  /** How many further keys would match if the text before their `::` were no namespace of Keyv 6. Missing if there are none. */
+  /** How many further keys may match, depending on whether the text before a `::` is a namespace of Keyv 6. Missing if there are none. */
   readonly skipped?: number
 }
 

@@ -128,7 +128,9 @@ function spellingOf({ key, exact }) {
 /** @param {KeyList} list */
 function showKeys(list) {
   const { kind, keys, more, skipped } = list
-  const hint = skipped ? `. Skipped ${skipped} with a match before "::". To find those, begin with that namespace` : ''
+  const hint = skipped
+    ? `. Skipped ${skipped} that may have a namespace before "::". To find those, begin with that namespace`
+    : ''
   const { size } = new Set(keys.map(spellingOf))
   say(`${size === 1 ? 'One key' : `${size || 'No'} keys`}${more ? '. There are more' : ''}${hint}`)
   const title = kind === 'map' ? 'Size' : kind === 'counters' ? 'Count' : 'Entries'

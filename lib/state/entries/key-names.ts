@@ -8,8 +8,8 @@ const URL_SIGNS = /^\/|:\/\/|\?/
 const ADDRESS_START =
   /(?<![\da-z])(?:fe80|f[cdf][\da-f]{2}|64:ff9b|(?:200\d|(?:2[4-9a-f]|f[c-f])[\da-f]{2})(?::[\da-f]{1,4}){1,6})$/i
 const ADDRESS_END = /^[\da-f]{0,4}(?![\da-z])/i
-/** An address that begins with `::`, and the character before it. `users:::1` may as well be the key 1 of a namespace. */
-const SHORT_ADDRESS = /^(?:.:?::(?:ffff:|\/\d)|[/ []::1(?![\da-z]))/i
+/** An address that begins with `::`, and the character before it. `users:::1` and `pages::/56` may as well be keys of a namespace. */
+const SHORT_ADDRESS = /^(?:.:?::ffff:|[/ []::1(?![\da-z]))/i
 const PREFIX_LENGTH_MAX = 256
 /** Some applications make a store with a new prefix for each visitor. Names work without knowing those. */
 const PREFIXES_MAX = 1_000
@@ -89,10 +89,11 @@ export class KeyNames {
     }
   }
 
-  /** Returns a test for keys that the pattern would match, if the text before their `::` were not taken for a namespace. */
+  /** Returns a test for keys that the pattern would match if their namespace ended at any `::`, or if they had none. */
   ambiguityOf(pattern: string): (stored: string) => boolean {
-    const matches = globOf(pattern)
-    return stored => this.isKeyv && stored.startsWith('""') && stored.includes('::') && matches(withNamespace(stored))
+    const readings = [globOf(pattern), globOf(`*::${pattern}`)]
+    return stored =>
+      this.isKeyv && stored.startsWith('""') && stored.includes('::') && readings.some(fits => fits(stored.slice(2)))
   }
 
   #fullNameOf(stored: string): string {

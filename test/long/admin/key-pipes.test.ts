@@ -54,6 +54,18 @@ for (const [title, [prefix, open]] of Object.entries(NAMESPACES)) {
   })
 }
 
+test('a pattern without the namespace of Keyv 6 clears paths that begin with a digit', async t => {
+  const site = new Site(cluster => new Keyv6({ store: new KeyvTribeline({ cluster }), namespace: 'pages' }))
+  const [pages] = await site.begin(['a'])
+  await site.done(Promise.all(['/about', '/2026/prices', '/2026/terms', '/404'].map(path => pages.set(path, 'old'))))
+  for (const pattern of ['/2026/*', '/*'])
+    t.deepEqual(await site.cli('clear', 'keyv', '--match', pattern, '--yes'), {
+      code: 0,
+      out: 'Deleted 2 keys of keyv',
+      err: '',
+    })
+})
+
 test('delete refuses a name that two keys have, and prints an exact name for each', async t => {
   const site = new Site(cluster => new RateLimiterTribeline({ cluster, keyPrefix: 'web', points: 9, duration: 600 }))
   const [limiter] = await site.begin(['a'])

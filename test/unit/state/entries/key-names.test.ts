@@ -99,23 +99,58 @@ test('the known prefixes are bounded, and the keys of the others are still found
   )
 })
 
-test('keys without a namespace match like plain text, and any other key that would is reported', t => {
-  const names = namesWith(true, [''])
-  const text = fc.string({ unit: fc.constantFrom(...'ab1:/'), maxLength: 8 })
-  const address = fc.constantFrom('2001:db8::7', '2a02:810d:1::/56', 'fe80::1c2', 'fd00::2', '::ffff:192.0.2.7')
-  const plainKey = fc.oneof(
-    text.filter(key => !key.includes('::')),
-    fc.tuple(fc.constantFrom('/', 'https://', 'search?q='), text).map(parts => parts.join('')),
-    fc
-      .tuple(fc.constantFrom('', 'ip:', 'login_', 'GET /geo/'), address, fc.constantFrom('', ':ann'))
-      .map(parts => parts.join('')),
+const text = fc.string({ unit: fc.constantFrom(...'ab1:/'), maxLength: 8 })
+const address = fc.constantFrom('2001:db8::7', '2a02:810d:1::/56', 'fe80::1c2', 'fd00::2', '::ffff:192.0.2.7')
+const joined = (...parts: fc.Arbitrary<string>[]) => fc.tuple(...parts).map(all => all.join(''))
+const plainKey = fc.oneof(
+  text.filter(key => !key.includes('::')),
+  joined(fc.constantFrom('/', '/404', 'https://', 'search?q='), text),
+  joined(fc.constantFrom('', 'ip:', 'login_', 'GET /geo/'), address, fc.constantFrom('', ':ann')),
+)
+/** Functions that turn a key into a pattern, which may or may not match it. */
+const edits = fc
+  .array(fc.tuple(fc.nat(20), fc.nat(9), fc.constantFrom('*', '?', '')), { maxLength: 3 })
+  .map(
+    changes => (key: string) =>
+      changes.reduce((all, [at, length, by]) => all.slice(0, at) + by + all.slice(at + length), key),
   )
-  const edits = fc.array(fc.tuple(fc.nat(20), fc.nat(9), fc.constantFrom('*', '?', '')), { maxLength: 3 })
-  const property = fc.property(plainKey, fc.boolean(), edits, (plain, hasNamespace, changes) => {
-    const key = hasNamespace ? `users::${plain}` : plain
-    const pattern = changes.reduce((all, [at, length, by]) => all.slice(0, at) + by + all.slice(at + length), key)
-    const [isFound, isMeant] = [names.matcherOf(pattern)(`""${key}`), globOf(pattern)(key)]
-    return hasNamespace ? isFound || names.ambiguityOf(pattern)(`""${key}`) === isMeant : isFound === isMeant
+
+function outcomeOf(pattern: string, key: string): 'matched' | 'skipped' | 'ignored' {
+  const names = namesWith(true, [''])
+  if (names.matcherOf(pattern)(`""${key}`)) return 'matched'
+  return names.ambiguityOf(pattern)(`""${key}`) ? 'skipped' : 'ignored'
+}
+
+test('Keyv 6: keys without a namespace match like plain text', t => {
+  const cases = fc.tuple(plainKey, edits).map(([key, edit]) => ({ key, pattern: edit(key) }))
+  const property = fc.property(
+    cases,
+    ({ key, pattern }) => (outcomeOf(pattern, key) === 'matched') === globOf(pattern)(key),
+  )
+  t.notThrows(() => fc.assert(property, { numRuns: 2_000 }))
+})
+
+test('Keyv 6: in a namespace, a pattern matches the key as the application knows it', t => {
+  const cases = fc.tuple(plainKey, edits).map(([key, edit]) => ({ key, pattern: edit(key) }))
+  const property = fc.property(cases, ({ key, pattern }) => {
+    const [full, expected] = [`users::${key}`, globOf(pattern)(key)]
+    const matches = (head: string): boolean => outcomeOf(head + pattern, full) === 'matched'
+    // A pattern with `::` may name a namespace itself.
+    return (
+      matches('users::') === expected && !matches('orders::') && (pattern.includes('::') || matches('') === expected)
+    )
+  })
+  t.notThrows(() => fc.assert(property, { numRuns: 2_000 }))
+})
+
+test('Keyv 6: a key is matched or reported if the pattern fits it with or without a namespace, and else ignored', t => {
+  const namespace = fc.constantFrom('users', 'users:', 'app::users', '/api', 'https://shop', 'fe80', 'my cache ')
+  const cases = fc
+    .tuple(namespace, fc.oneof(plainKey, text, fc.constant('ffff:1')), fc.boolean(), edits)
+    .map(([name, key, omits, edit]) => ({ full: `${name}::${key}`, pattern: edit(omits ? key : `${name}::${key}`) }))
+  const property = fc.property(cases, ({ full, pattern }) => {
+    const readings = [full, ...[...full.matchAll(/(?<=::)/g)].map(({ index }) => full.slice(index))]
+    return (outcomeOf(pattern, full) !== 'ignored') === readings.some(globOf(pattern))
   })
   t.notThrows(() => fc.assert(property, { numRuns: 2_000 }))
 })
