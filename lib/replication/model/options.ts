@@ -61,7 +61,7 @@ export interface ReplicaOptions {
   readonly expiryTurnMs: number
   /**
    * How many written records are cached as objects. The others are packed outside the heap. Default: 20,000, and for the sessions of a
-   * cluster at most a third of `sessions.maxMemoryBytes`, or less when they approach that limit.
+   * cluster at most a third of `sessions.maxMemoryBytes`, or less when they approach that limit or the heap fills.
    */
   readonly unpackedRecordsMax: number
   /** How long an absent member is remembered. Default 3,600,000. In a cluster, the setting of `membership` counts. */

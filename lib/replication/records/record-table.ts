@@ -38,7 +38,7 @@ export class RecordTable {
   /** Where {@link compact} is in its round, and how many records it still has to visit. */
   #visited = 0
   #toVisit = 0
-  /** Whether the last `compact` has left work for the next one. */
+  /** Whether the last tick has left records to compact or to pack. */
   isCompacting = false
   /** Reads a record that {@link passivate} has passivated. Throws if that is not possible at present. */
   read: (key: RecordKey) => PackedRecord = () => {
@@ -206,7 +206,7 @@ export class RecordTable {
       record.attributes.compact()
       compacted++
     }
-    this.isCompacting = compacted >= COMPACTED_MAX
+    this.isCompacting = compacted >= COMPACTED_MAX || (unpacked.length > 0 && this.#hasTooManyObjects)
   }
 
   /** Adds a new record in packed form, as it arrived. `hash` is the one of its summary. */

@@ -36,8 +36,8 @@ export function objectBytesOf(attributes: number, contentBytes: number): number 
 export interface ObjectBudget {
   /** Small new records stay objects only within this, so that a flood of them takes no more. */
   readonly bytes: number
-  /** The bound for all objects, while the records use `usedBytes` in all. Default: `bytes`. */
-  at?(usedBytes: number): number
+  /** The bound for all objects, while the records use this much memory. Default: `bytes`. */
+  at?(used: RecordMemory): number
 }
 
 /** What the tables of one process can share. */
@@ -60,7 +60,7 @@ export class TableMemory implements RecordMemory {
 
   /** Above this, records are packed however few the objects are. */
   get objectBytesMax(): number {
-    return this.#budget.at?.(this.bytes) ?? this.#budget.bytes
+    return this.#budget.at?.(this) ?? this.#budget.bytes
   }
 
   get hasRoomForNew(): boolean {

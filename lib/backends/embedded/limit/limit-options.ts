@@ -68,16 +68,22 @@ export function limitsOf(
 
 /**
  * The memory for sessions as objects, which a small write changes without copying the rest. An object can count three times as much as
- * packed bytes, so objects give their memory back as the sessions approach their limit.
+ * packed bytes, so objects give their memory back as the sessions approach their limit. Beyond `bytes`, they take at most half as
+ * much as the heap still has free.
  */
 export function objectBudgetOf(limits: RecordMemory, memory: Runtime['memoryLimits']): ObjectBudget {
   const auto = autoOf(memory)
   const bytes = Math.min(OBJECT_BYTES_MAX, limits.bytes / 16, limits.objectBytes / 4)
   const totalBytes = limits.bytes === Infinity ? auto.bytes : limits.bytes
   if (totalBytes === Infinity) return { bytes }
-  const mostBytes = Math.max(bytes, Math.min(totalBytes / 3, auto.objectBytes / 2))
-  const leastAt = (usedBytes: number): number => Math.min(bytes, Math.max(bytes / 8, limits.bytes - usedBytes))
-  return { bytes, at: usedBytes => (usedBytes < SPARE_BELOW * totalBytes ? mostBytes : leastAt(usedBytes)) }
+  const at = (used: RecordMemory): number => {
+    if (used.bytes >= SPARE_BELOW * totalBytes) return Math.min(bytes, Math.max(bytes / 8, limits.bytes - used.bytes))
+    // Each request gets here, so the heap is measured only when the result can matter.
+    if (used.objectBytes < bytes / 2) return bytes
+    const freeBytes = memory?.freeHeapBytes?.() ?? Infinity
+    return Math.max(bytes, Math.min(totalBytes / 3, auto.objectBytes / 2, freeBytes / 2))
+  }
+  return { bytes, at }
 }
 
 /** The memory for all counters and caches of a process: a quarter of what its sessions get by default. */

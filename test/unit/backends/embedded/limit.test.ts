@@ -33,8 +33,19 @@ test('the default limit follows the memory of the process, and a given one repla
 test('objects get more memory while there is some to spare, and give it back before the limit', t => {
   const memory = { processBytes: 2_048 * MIB, heapBytes: 1_024 * MIB }
   const limits = limitsOf(resolveLimitOptions({ maxMemoryBytes: 600 * MIB }), memory)
-  const budgets = [0, 350, 370, 590, 600].map(used => objectBudgetOf(limits, memory).at!(used * MIB) / MIB)
+  const budgets = [32, 350, 370, 590, 600].map(
+    used => objectBudgetOf(limits, memory).at!({ bytes: used * MIB, objectBytes: 32 * MIB }) / MIB,
+  )
   t.deepEqual(budgets, [200, 200, 32, 10, 4])
+})
+
+test('objects get more than 32 MiB only while twice as much of the heap is free', t => {
+  const budgets = [800, 300, 70, 10, -100].map(free => {
+    const memory = { processBytes: 4_096 * MIB, heapBytes: 1_024 * MIB, freeHeapBytes: () => free * MIB }
+    const limits = limitsOf(resolveLimitOptions({}), memory)
+    return objectBudgetOf(limits, memory).at!({ bytes: 100 * MIB, objectBytes: 100 * MIB }) / MIB
+  })
+  t.deepEqual(budgets, [240, 150, 35, 32, 32])
 })
 
 test('a session that is in use or logged in is not the oldest anonymous one', t => {
