@@ -61,14 +61,66 @@ async function historyWith(stallMs: number, seed: number): Promise<string[]> {
   return problems.map(problem => `stall of ${stallMs} ms, seed ${seed}: ${problem}`)
 }
 
-test('each hit counts once and succeeds within 1.5 s, however long its owner stalls', async t => {
-  // Eight seeds in a row have every length from 0.1 to 12 s, and every 20 ms around the timeouts.
-  const lengthsMs = [...Array(120).keys()]
+/** Eight seeds in a row have every length from 0.1 to 12 s, and every 20 ms around the timeouts. */
+function stallsOf(seed: number): number[] {
+  return [...Array(120).keys()]
     .map(at => 100 + 100 * at)
     .concat([...Array(56).keys()].map(at => 910 + 20 * at))
-  for (const seed of seeds(8))
-    for (const stallMs of lengthsMs.filter((_, at) => at % 8 === seed % 8))
-      t.deepEqual(await historyWith(stallMs, seed), [])
+    .filter((_, at) => at % 8 === seed % 8)
+}
+
+test('each hit counts once and succeeds within 1.5 s, however long its owner stalls', async t => {
+  for (const seed of seeds(8)) for (const stallMs of stallsOf(seed)) t.deepEqual(await historyWith(stallMs, seed), [])
+})
+
+const LIMIT = 5
+
+/** All members make hits while `c` stalls and resumes. Returns how many have passed for each key. */
+async function passedWith(stallMs: number, seed: number): Promise<number[]> {
+  const { group, members, forAll } = await threeMembers(seed)
+  const random = new SimRandom(seed).fork(String(stallMs))
+  const limiters = members.map(cluster => new RateLimiterTribeline({ cluster, points: LIMIT, duration: 3_600 }))
+  for (const limiter of limiters) await forAll(key => limiter.get(key))
+  await group.run(random.uint32() % 1_000)
+  const passed = KEYS.map(() => 0)
+  const calls: Promise<unknown>[] = []
+  const refused = (reason: unknown): void => {
+    if (reason instanceof Error) throw reason
+  }
+  const burst = (limiter: RateLimiterTribeline): void => {
+    for (const [at, key] of KEYS.entries())
+      for (let hit = 0; hit <= LIMIT; hit++) calls.push(limiter.consume(key).then(() => passed[at]!++, refused))
+  }
+  group.pause('c')
+  // Members that begin to wait at different times also give up on `c` at different times.
+  for (const limiter of limiters.slice(0, 2))
+    if (random.chance(0.7)) group.sim.schedule(random.uint32() % 100, 'burst', 'visitors', () => burst(limiter))
+  await group.run(stallMs)
+  // The code that has blocked `c` continues before `c` reads what the others have counted.
+  burst(limiters[2]!)
+  await group.run(0)
+  group.resume('c')
+  for (const gapMs of [1, 50, 500]) {
+    limiters.forEach(burst)
+    await group.run(gapMs)
+  }
+  await group.within(6_000, Promise.all(calls))
+  return passed
+}
+
+test('a stall lets at most twice the limit pass, and one below a second only the limit', async t => {
+  for (const seed of seeds(8)) {
+    // Two members count one key if `c` resumes just as another member gives up on it.
+    const criticalMs = Array.from({ length: 16 }, (_, at) => 1_180 + 8 * at + (seed % 8))
+    for (const stallMs of [...stallsOf(seed), ...criticalMs]) {
+      const passed = await passedWith(stallMs, seed)
+      const most = stallMs < 1_000 ? LIMIT : 2 * LIMIT
+      t.true(
+        passed.every(hits => hits >= LIMIT && hits <= most),
+        `stall of ${stallMs} ms, seed ${seed}: ${passed} passed`,
+      )
+    }
+  }
 })
 
 for (const delayMs of [1_300, 2_000, 2_800, 6_000]) {
