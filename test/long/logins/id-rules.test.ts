@@ -11,7 +11,7 @@ import { loginSite, type Order } from '../../simulation/ids/login-site.js'
 
 const SEEDS = seeds(Number(process.env.ID_SEEDS ?? 40))
 const SET_UPS = [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTERNAL]
-/** How often a race occurs varies much with the seeds, so its bound needs fixed ones. The rules must hold on both kinds. */
+/** How often a race occurs varies much with the seeds, so a tight bound needs fixed ones. The rules must hold on both kinds. */
 const COUNTED_SEEDS = Array.from({ length: 40 }, (_, at) => 1_001 + at)
 /** The accepted races of each rule, and in how many of the counted episodes each may occur. No other one may occur with any seed. */
 const OWN_RACES = {
@@ -31,6 +31,11 @@ const STORE_RACES = {
   '5: two requests have changed one id': 6,
 }
 
+/** On other seeds, a race may be twice as frequent, plus a margin for chance. */
+function generous(bound: number): number {
+  return (2 * bound * SEEDS.length) / COUNTED_SEEDS.length + Math.max(3, Math.sqrt(SEEDS.length))
+}
+
 for (const setUp of SET_UPS) {
   for (const mount of [...sampleOf(['middleware', 'drop-in'] as const, SET_UPS.indexOf(setUp)), 'store'] as const) {
     test(`session ids: ${setUp.name}, ${mount}: the five rules hold for interleaved browsers`, async t => {
@@ -42,7 +47,8 @@ for (const setUp of SET_UPS) {
           t.deepEqual(violations, [])
           for (const [reason, logs] of Object.entries(excused)) {
             const bound = bounds[`${rule}: ${reason}`]
-            t.true(bound !== undefined && (seeds === SEEDS || logs.length <= bound), [reason, ...logs].join('\n'))
+            const isRare = bound !== undefined && logs.length <= (seeds === SEEDS ? generous(bound) : bound)
+            t.true(isRare, [reason, ...logs].join('\n'))
           }
         }
       }
