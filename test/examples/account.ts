@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
+import { pathToFileURL } from 'node:url'
 import type { Page } from 'playwright-core'
 import { launchChromium } from './chromium.js'
 
@@ -53,9 +54,21 @@ async function steal(page: Page): Promise<() => Promise<number[]>> {
 
 const [a, b] = [await start(), await start()]
 const browser = await launchChromium()
+
+// The example has only fixed names for users and devices, so the template gets the markup directly.
+const { accountPage } = await import(pathToFileURL('examples/account/pages.mjs').href)
+const MARKUP = '</title><b>&lt;</b>'
+const preview = await browser.newPage()
+await preview.setContent(accountPage(MARKUP, [{ name: MARKUP, idleMs: 0, isCurrent: true }], true))
+assert.deepEqual(
+  [await preview.title(), ...(await preview.locator('h1, li').allTextContents())],
+  [`Account of ${MARKUP}`, `Account of ${MARKUP}`, `${MARKUP}This device`],
+)
+await preview.close()
+
 const laptop = await logIn(a, 'Mozilla/5.0 (Windows NT 10.0; rv:140.0) Gecko/20100101 Firefox/140.0', 'ann', true)
 const tablet = await logIn(b, 'Mozilla/5.0 (iPad; CPU OS 18_5 like Mac OS X) Version/18.5 Safari/604.1', 'ann')
-const phone = await logIn(b, '<b>Phone</b>', 'ann')
+const phone = await logIn(b, 'Phone', 'ann')
 const ofBob = await logIn(b, 'Desktop', 'bob')
 const isRemembered = async (page: Page) => (await cookieOf(page)).expires > Date.now() / 1_000 + 13 * 86_400
 assert.deepEqual([await isRemembered(laptop), await isRemembered(phone)], [true, false])
