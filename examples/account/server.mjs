@@ -69,8 +69,6 @@ app.post('/logout', async (req, res) => {
 app.use((req, res, next) => {
   req.user = sessionOf(req).principal
   if (req.user !== undefined) return next()
-  // With a cookie, the two requests of a double click on the login get one session, and so are one device.
-  if (req.path === '/') req.session.isGuest = true
   res.status(401).send(loginPage())
 })
 
