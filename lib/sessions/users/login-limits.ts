@@ -138,8 +138,11 @@ export class LoginLimits {
     const own = records.summarize(session)
     const logins = this.#joined([...found.filter(one => !replaces?.includes(one)), ...(own === undefined ? [] : [own])])
     const isClick = (one: SessionSummary): boolean => one.key === session || replaces?.isDuplicate(one.id) === true
-    // Overlapping logins can see each other, so they must agree on the one that stays. A member may lack the stamps of their sign-ons.
-    const [last] = distinct(logins.flatMap(({ sessions }) => sessions.filter(isClick)))
+    // Overlapping logins can see each other, so they must agree on the one that stays. Of a sign-on, only the key is the same for all.
+    const clicks = distinct(logins.flatMap(({ sessions }) => sessions.filter(isClick))).sort(
+      ({ signOn: a = '' }, { signOn: b = '' }) => Number(a > b) - Number(a < b),
+    )
+    const last = clicks.find(({ key }) => key !== session || replaces?.isAbandoned !== true) ?? clicks[0]
     const isFull = surplusOf(logins).length > 0
     const duplicates = logins.filter(login => isFull && login.sessions.some(isClick) && !has(login, last?.key))
     const surplus = surplusOf(logins.filter(login => !duplicates.includes(login)))

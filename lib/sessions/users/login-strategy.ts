@@ -78,10 +78,14 @@ export function localLogins(deps: StrategyDeps): LoginStrategy {
       // Every member enforces the limit from the stored sessions, so one that would count must end together with the write.
       const endsAtOnce = !deps.needsQuorum || (maxSessions > 0 && records.sessions.keys(principal).some(isReplaced))
       const written = (): void => {
-        for (const login of duplicates)
-          if (login.signOn === undefined || login.signOn !== signOnOf(session)) enforcement.end(login, 'limit')
+        const separate = duplicates.filter(({ signOn }) => signOn === undefined || signOn !== signOnOf(session))
+        const yields = separate.length > 0 && replaces.isAbandoned
+        const surplus = yields
+          ? records.logins(principal).filter(({ sessions }) => sessions.includes(session.key!))
+          : separate
+        replaces.written()
+        for (const login of surplus) enforcement.end(login, 'limit')
         if (endsAtOnce) replaces.end()
-        else replaces.written()
       }
       return writer.write(session, principal, policy, { ...options, replaces: { ...replaces, written } })
     },

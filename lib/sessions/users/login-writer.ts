@@ -33,6 +33,8 @@ export interface ReplacedSession {
   includes(session: { readonly key: RecordKey; readonly id?: string | undefined }): boolean
   /** Whether a session was begun by an overlapping login, as after a double click. It ends first if the limit is reached. */
   isDuplicate(id: string | undefined): boolean
+  /** Whether the client has cancelled the request. Its login then ends in place of a duplicate, whose cookie the client has. */
+  readonly isAbandoned: boolean
   /** Tells the other members of the login now. Otherwise that follows the write. */
   announce(): void
   /** Called when the login is written. It can still be lost or refused. */

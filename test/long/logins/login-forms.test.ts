@@ -1,5 +1,6 @@
 import { promisify } from 'node:util'
 import test from 'ava'
+import { promiseWithFulfil } from '../../../lib/base/promise-with-fulfil.js'
 import type { RequestSession } from '../../../lib/web/http/index.js'
 import { AccountSite, type Handler } from '../../conformance/account-site.js'
 import { acrossSetUps } from '../../conformance/across-set-ups.js'
@@ -124,6 +125,41 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
       t.deepEqual(await site.visit(jar, show), ['ann', 'cart'])
     })
 
+    test(`${title}: at the limit, a cancelled click that logs in last leaves the other one's session alone`, async t => {
+      const group = await setUp.start(t)
+      const site = new AccountSite(group, mount, options)
+      for (const whenFull of ['refuse', 'endOldest'] as const) {
+        const [ofPhone, jar] = [await visitor(site, whenFull), await visitor(site)]
+        const form = { ...LIST, maxSessions: 2, whenFull }
+        let user: unknown
+        const cancelled: Handler = async (session, { socket }) => {
+          await group.sleep(10).then(() => socket.destroy())
+          await group.sleep(200).then(() => session().login(whenFull, form))
+          user = Object.assign(session(), { isWelcome: true }).principal
+        }
+        site.send(new Map(jar), cancelled).catch(() => {})
+        const [kept] = await click(group, site, jar, whenFull, form, [[0, 0]])
+        await group.elapse(2_500)
+        t.deepEqual([user, await site.usersOf(ofPhone, kept!)], [whenFull, [whenFull]])
+      }
+    })
+
+    test(`${title}: a slow login keeps nothing of a user who has logged in again and then out`, async t => {
+      const group = await setUp.start(t)
+      const site = new AccountSite(group, mount, options)
+      for (const end of [session => session().logout(), () => group.web[0].users.endAll('ann')] as Handler[]) {
+        const jar = await visitor(site, 'ann')
+        const ofSlow = new Map(jar)
+        const check = promiseWithFulfil()
+        const slow = site.send(ofSlow, session => check.promise.then(() => session().login('ann', LIST)))
+        await site.visit(jar, session => group.sleep(20).then(() => session().login('ann', LIST)))
+        await site.visit(jar, end)
+        await group.elapse(200).then(check.fulfil)
+        await group.settled(slow)
+        t.deepEqual(await site.visit(ofSlow, show), ['ann', ''], String(end))
+      }
+    })
+
     test(`${title}: overlapping logins all take nothing from a destroyed session`, async t => {
       const group = await setUp.start(t)
       const site = new AccountSite(group, mount, options)
@@ -136,7 +172,7 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
     })
 
     if ('signOn' in options) {
-      test(`${title}: overlapping logins of a user who is logged in all keep the sign-on`, async t => {
+      test(`${title}: overlapping logins have one sign-on, which is the user's earlier one if there is one`, async t => {
         const group = await setUp.start(t)
         const site = new AccountSite(group, mount, options)
         const signOnOf = (jar: Jar) => site.visit(jar, session => group.web[0].users.signOnOf(session()))
@@ -145,6 +181,8 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
         t.truthy(before)
         for (const own of await click(group, site, jar, 'ann', LIST, clicksOf(3, 100, 1)))
           t.is(await signOnOf(own), before)
+        const [first, second] = await click(group, site, await visitor(site), 'bob', LIST, clicksOf(2, 100, 1))
+        t.is(await signOnOf(first!), await signOnOf(second!))
       })
     }
 

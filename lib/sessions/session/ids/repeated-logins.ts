@@ -37,9 +37,14 @@ export class RepeatedLogins {
     this.#calledMs = history.table.now()
   }
 
-  /** Whether any login has replaced the client's session, whatever its user and options. */
-  get isReplaced(): boolean {
-    return this.#history.table.get(this.#formerId)?.newSessions?.some(login => !login.followsEnd) === true
+  /** All logins that have replaced the client's session, whatever their user and options. */
+  get replacing(): AnnouncedLogin[] {
+    return this.#history.table.get(this.#formerId)?.newSessions?.filter(login => !login.followsEnd) ?? []
+  }
+
+  /** Whether a login is so new that its session may not have arrived here. */
+  isNew({ heardMs }: AnnouncedLogin): boolean {
+    return heardMs > this.#calledMs - WAIT_MS
   }
 
   /** Those that were made while the request ran. All members put them in the same order, the earliest first. */

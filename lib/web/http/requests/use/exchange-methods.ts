@@ -244,6 +244,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
       repeats: history && id ? new RepeatedLogins(history, id, call, cookies.client.sinceMs) : undefined,
       isThere: session => this.#isThere(session),
       maySwitch: () => this.stage === 'open' && !this.areHeadersSent,
+      isAbandoned: () => this.isOver,
       create: attributes => {
         const session = this.#successorOf(old, attributes, terms.keepsDeadline === true ? 'continued' : 'renewed')
         this.beforeLogin(session, names === undefined)

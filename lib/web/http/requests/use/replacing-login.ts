@@ -32,6 +32,7 @@ interface LoginCall {
   isThere(session: Session): boolean
   /** Whether the response can still get another cookie. */
   maySwitch(): boolean
+  isAbandoned(): boolean
   create(attributes: Attributes): Session
   /** Gives the application another session, and returns a function that undoes this. */
   switchTo(session: Session, from: Session): () => void
@@ -44,13 +45,11 @@ interface LoginCall {
 export class ReplacingLogin {
   readonly #call: LoginCall
   /** Whether the old session had ended before this login, and not because another login has replaced it. */
-  readonly #followsEnd: boolean
+  #followsEnd = false
   #announced: Promise<void> | undefined
 
   constructor(call: LoginCall) {
-    const { old, repeats, isThere } = call
     this.#call = call
-    this.#followsEnd = old.isInvalidated || !((old.key !== undefined && isThere(old)) || repeats?.isReplaced === true)
   }
 
   /** Writes at once, because applications do not always await `login`. */
@@ -62,10 +61,13 @@ export class ReplacingLogin {
   /** The request gets a session of its own, with the values that its handler could check. */
   async #keepListed(names: readonly string[]): Receipt {
     const { old, sessions, repeats, isThere } = this.#call
+    const hadUser = principalIn(old) !== undefined
     const seen = old.isInvalidated ? [] : attributesOf(old, names)
-    // Standalone servers that share a database cannot tell whether a parallel login has ended a guest's session.
-    const mayBeReplaced = sessions.history.isStandalone && !sessions.hasAllLocally && principalIn(old) === undefined
-    const mayKeep = !this.#followsEnd || isThere(old) || mayBeReplaced === true
+    // Only a second click on a member with a cache waits here, as it has done for the old session.
+    if (old.key !== undefined && !sessions.hasAllLocally && repeats?.replacing.length)
+      await Promise.all(repeats.replacing.map(login => this.#load(login)))
+    const mayKeep = isThere(old) || (!old.isInvalidated && this.#isReplaced(hadUser))
+    this.#followsEnd = old.key === undefined ? !repeats?.replacing.length : !mayKeep
     // A late second click has found no session. It reads the first login now, because a limit may end that one.
     const recent = old.key === undefined && names.length > 0 ? (repeats?.recent ?? []) : []
     const listedIn = (found: (Session | undefined)[]): Attributes =>
@@ -76,12 +78,23 @@ export class ReplacingLogin {
     const copied = listedIn(recent.map(login => this.#find(login)))
     const loading = Promise.all(recent.map(login => this.#load(login)))
     const own = this.#create([...copied, ...(mayKeep ? seen : [])], mayKeep)
+    // A browser has one sign-on, so that its logout reaches the applications that have joined since the first click.
+    const other = repeats?.overlapping.map(login => this.#find(login)).find(Boolean)
+    if (other !== undefined) own.setReserved(SIGN_ON, other.reserved(SIGN_ON))
     const receipt = await this.#logIn(own, old)
     // The end of the old session can arrive before the notice of the login that has replaced it.
     if (!mayKeep) await this.#announced
-    const late = !mayKeep && repeats?.isReplaced === true ? seen : copied.length > 0 ? [] : listedIn(await loading)
+    const late = !mayKeep && this.#isReplaced(hadUser) ? seen : copied.length > 0 ? [] : listedIn(await loading)
     for (const [name, value] of own.isValid ? late : []) if (!own.has(name)) own.set(name, value)
     return receipt
+  }
+
+  /** Whether only a parallel login has ended the old session. A user's attributes also end with the logout of that login. */
+  #isReplaced(hadUser: boolean): boolean {
+    const { sessions, repeats } = this.#call
+    // Standalone servers that share a database cannot tell why a session has ended.
+    if (sessions.history.isStandalone === true && !sessions.hasAllLocally && !hadUser) return true
+    return repeats?.replacing.some(login => !hadUser || repeats.isNew(login) || this.#findOfAnyUser(login)) === true
   }
 
   /** Stands in for a new id where the cluster cannot give one. As with a new id, the requests of a double click share one session. */
@@ -91,6 +104,7 @@ export class ReplacingLogin {
     const kept = isThere(old) ? latestOf(old, stored?.principal === principalIn(old) ? stored : undefined) : []
     const first = this.#find(repeats?.overlapping[0])
     if (first !== undefined) return await this.#join(first, old, kept)
+    this.#followsEnd = !isThere(old)
     const own = this.#create(kept, isThere(old))
     const receipt = await this.#logIn(own, old)
     // If this fails, both sessions stay valid.
@@ -128,9 +142,14 @@ export class ReplacingLogin {
 
   /** The session of another request's login, unless it has ended or has another id or user by now. */
   #find(login: AnnouncedLogin | undefined): Session | undefined {
-    const { sessions, view, principal, isThere } = this.#call
+    const found = this.#findOfAnyUser(login)
+    return found?.principal === this.#call.principal ? found : undefined
+  }
+
+  #findOfAnyUser(login: AnnouncedLogin | undefined): Session | undefined {
+    const { sessions, view, isThere } = this.#call
     const found = login && sessions.find(login.id, view)
-    return found?.principal === principal && isThere(found) && !sessions.isOutdated(found) ? found : undefined
+    return found && isThere(found) && !sessions.isOutdated(found) ? found : undefined
   }
 
   async #logIn(session: Session, from: Session): Receipt {
@@ -143,6 +162,7 @@ export class ReplacingLogin {
         key !== session.key &&
         (key === from.key || key === presentOf(session).key || (names === undefined && overlaps(id))),
       isDuplicate: id => names !== undefined && overlaps(id),
+      isAbandoned: this.#call.isAbandoned(),
       announce: () => {
         if (session.isNew && (from.key !== undefined || repeats?.overlapping.length))
           this.#announced ??= repeats?.announce(session, sessions.clusterMs(), this.#followsEnd)
