@@ -38,8 +38,7 @@ const ofProcess: { isRequired: boolean; readonly queue: RequestQueue } = process
     clock: new NodeClock(),
     mayEngage,
     overloaded: () => warn('TRIBELINE_OVERLOAD', QUEUEING),
-    prevented: () =>
-      warn('TRIBELINE_OVERLOAD', `The request queue is off, because ${lateShedder} is loaded. ${BLOCKED}. ${NO_QUEUE}`),
+    prevented: () => warnOfLongTurns(false),
   }),
 }))
 
@@ -53,6 +52,12 @@ function mayEngage(): boolean {
   )
   lateShedder = found && (found.endsWith('toobusy.js') ? 'toobusy-js' : '@fastify/under-pressure')
   return found === undefined
+}
+
+function warnOfLongTurns(hasQueue: boolean): void {
+  const cause =
+    hasQueue || lateShedder === undefined ? '' : `The request queue is off, because ${lateShedder} is loaded. `
+  warn('TRIBELINE_OVERLOAD', `${cause}${BLOCKED}. ${hasQueue ? BYPASSED : NO_QUEUE}`)
 }
 
 /** Gives a cluster its request queue, and finds the cause of its stalls until the result is cancelled. */
@@ -84,7 +89,7 @@ export function watchOverload(
       if (cause === undefined) return
       // Requests wait until the member has caught up. If they all continued in one turn, that would be the next stall.
       const hasQueue = queue?.engage() === true
-      if (cause === 'load') warn('TRIBELINE_OVERLOAD', `${BLOCKED}. ${hasQueue ? BYPASSED : NO_QUEUE}`)
+      if (cause === 'load') warnOfLongTurns(hasQueue)
     },
   })
   return {

@@ -7,9 +7,12 @@ import { connect, createServer as createHttp2Server } from 'node:http2'
 import { type AddressInfo, Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
+import { TLSSocket } from 'node:tls'
 import test, { type ExecutionContext } from 'ava'
 import sinon from 'sinon'
 import { queueOf } from '../../lib/base/load/member-load.js'
+import { mustNotWait } from '../../lib/base/load/waiting-request.js'
+import { ServerSocket } from '../../lib/base/runtime/node-socket.js'
 import { type Cluster, type ClusterOptions, createCluster, type Interceptor } from '../../lib/index.js'
 import { KeyvTribeline } from '../../lib/state/keyv.js'
 import { RateLimitStore } from '../../lib/state/rate-limit.js'
@@ -238,6 +241,16 @@ test.serial('over HTTP/2, a request waits only if it has no unread body and is n
   t.is(await text(client.request({ accept: 'text/event-stream' })), 'false')
 })
 
+test.serial('an event stream does not wait with TLS or AJP', t => {
+  const mustNot = (socket: object): boolean =>
+    mustNotWait({ headers: { accept: 'text/event-stream' }, socket } as never)
+  t.deepEqual([new Socket(), new TLSSocket(new Socket()), new ServerSocket({ encrypted: false })].map(mustNot), [
+    false,
+    true,
+    true,
+  ])
+})
+
 test.serial('a queued request continues while process.nextTick is faked', async t => {
   const cluster = await start(t)
   const req = new IncomingMessage(new Socket())
@@ -269,14 +282,19 @@ test.serial('queued reads of a cache see the writes of the requests ahead of the
   const cluster = await start(t)
   const cache = new KeyvTribeline({ cluster })
   await cache.set('count', 0)
+  const queries: (() => void)[] = []
+  // All requests continue in one tick, as after the pipelined replies of a Redis connection.
+  const query = (): Promise<void> =>
+    new Promise(resolve => queries.push(resolve) === 50 && queries.map(reply => reply()))
   const port = await listen(t, async (req, res) => {
     queueOf(cluster)!.engage()
-    if (req.url === '/add') await cache.set('count', (await cache.get<number>('count'))! + 1)
+    if (req.url === '/query') await query()
+    if (req.url !== '/') await cache.set('count', (await cache.get<number>('count'))! + 1)
     res.end()
   })
   const browser = new Browser(port)
-  for (const url of ['/', '/add']) await Promise.all(Array.from({ length: 50 }, () => browser.get(url)))
-  t.is(await cache.get('count'), 50)
+  for (const url of ['/', '/add', '/query']) await Promise.all(Array.from({ length: 50 }, () => browser.get(url)))
+  t.is(await cache.get('count'), 100)
 })
 
 for (const call of ['read', 'write', 'hit'] as const) {

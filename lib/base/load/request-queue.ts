@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import type { IncomingMessage } from 'node:http'
 import { QueueMap } from '../collections/queue-map.js'
 import type { Clock } from '../runtime/runtime.js'
@@ -39,12 +40,12 @@ interface QueueDeps {
   prevented(): void
 }
 
-/** One callback of the event loop with its promises. That is usually the work of one request. */
+/** One callback of the event loop with its promises. */
 interface Tick {
   /** The request that a server has read in it. */
   readonly arriving?: IncomingMessage
-  /** The wait that its calls share. */
-  wait?: Promise<void> | undefined
+  /** For each request, the wait that its calls share. */
+  waits?: Map<object | undefined, Promise<void>>
 }
 
 interface Turn {
@@ -77,6 +78,8 @@ export class RequestQueue {
   #longWaitAtMs = -Infinity
   #requestAtMs = -Infinity
   #tick: Tick | undefined
+  /** Tells apart requests that continue in one tick, as after pipelined replies. It slows promises, so it is on only in a peak. */
+  readonly #context = new AsyncLocalStorage<object>()
   #released: IncomingMessage | undefined
   /** When the request that is running now was released. */
   #releasedAtMs: number | undefined
@@ -105,6 +108,8 @@ export class RequestQueue {
     const nowMs = this.#deps.clock.monotonic()
     this.#beginTick({ arriving: request })
     this.#requestAtMs = nowMs
+    if (this.#isEngaged(nowMs - RECENT_MS)) this.#context.enterWith({})
+    else this.#context.disable()
     return nowMs - this.#busyAtMs < RECENT_MS || this.#isEngaged(nowMs)
   }
 
@@ -142,14 +147,14 @@ export class RequestQueue {
     })
   }
 
-  /** As {@link enter}, for a store's call. The calls of one tick continue in one tick, because libraries such as DataLoader batch by it. */
+  /** As {@link enter}, for a store's call. A request's calls of one tick continue in one tick, because libraries such as DataLoader batch by it. */
   enterTogether(name: Lane, request?: IncomingMessage, tick: Tick | undefined = this.#tick): Promise<void> | undefined {
-    if (tick?.wait !== undefined) return tick.wait
+    const caller = this.#context.getStore()
+    if (tick?.waits?.has(caller)) return tick.waits.get(caller)
     const wait = this.enter(name, request)
     if (wait === undefined) return undefined
-    const shared = tick ?? this.#beginTick({})
-    shared.wait = wait
-    void wait.then(() => (shared.wait = undefined))
+    const waits = ((tick ?? this.#beginTick({})).waits ??= new Map()).set(caller, wait)
+    void wait.then(() => waits.delete(caller))
     return wait
   }
 

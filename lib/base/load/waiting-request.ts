@@ -1,19 +1,19 @@
 // A wait in the request queue must not cost a request any of its input or events.
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Http2ServerRequest } from 'node:http2'
-import { PairedSocket } from '../runtime/node-socket.js'
 
 /** By response, the waits that keep its connection paused. */
 const pauses = new WeakMap<ServerResponse, Set<() => void>>()
 
 /**
  * Whether something could be lost during a wait: the first messages of a WebSocket, a body to which somebody listens already, or
- * what {@link pauseConnection} cannot protect with HTTP/2 and AJP.
+ * what {@link pauseConnection} cannot protect. It has no effect with HTTP/2 and AJP, and TLS can read a hang-up with the request.
  */
 export function mustNotWait(request: IncomingMessage): boolean {
   const { headers, httpVersionMajor, readableFlowing, socket } = request
   if (headers.upgrade?.toLowerCase() === 'websocket') return true
-  if (headers.accept === 'text/event-stream' && (httpVersionMajor === 2 || socket instanceof PairedSocket)) return true
+  // The sockets of TLS and AJP have this property.
+  if (headers.accept === 'text/event-stream' && (httpVersionMajor === 2 || 'encrypted' in Object(socket))) return true
   return (readableFlowing === true || httpVersionMajor === 2) && hasUnreadBody(request)
 }
 
