@@ -56,7 +56,8 @@ export function transportOf(
     goodbye(members, id, excused) {
       const frame = { kind: 'goodbye', member: id, ...(excused && { excused }) } as const
       for (const member of members) sender.sendControl(member.id, frame)
-      receiver.tellOthers(members, frame)
+      // This also reaches a member to which this one has no open connection.
+      receiver.tellAll(frame)
     },
     echo: (member, timeoutMs, settled) => sender.echo(member.id, timeoutMs, settled),
     probe(member, timeoutMs, settled) {

@@ -233,6 +233,8 @@ export class ChannelSender {
 
   /** Sends a frame over the member's control connection. `false`: no such member, or too much waits already. */
   sendControl(memberId: MemberId, frame: Frame, needsConfirmation = true): boolean {
+    // The connection to a busy member can seem dead, and a goodbye cannot wait for another one.
+    if (frame.kind === 'goodbye') this.#members.get(memberId)?.releaseControl()
     return this.#members.get(memberId)?.putControl(encodeFrame(frame), needsConfirmation) ?? false
   }
 

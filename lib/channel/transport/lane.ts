@@ -186,6 +186,12 @@ export class Lane {
     if (this.queued > 0) this.#pump()
   }
 
+  /** Writes what waits, although the connection may be dead. */
+  release(): void {
+    this.#isHeld = false
+    this.#pump()
+  }
+
   ask(): void {
     if (!this.open) return
     this.#watch.asked()

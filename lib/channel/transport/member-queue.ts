@@ -122,6 +122,10 @@ export class MemberQueue {
     for (const lane of this.#lanes) lane.close(graceful)
   }
 
+  releaseControl(): void {
+    this.#control.release()
+  }
+
   #openApplication(): LaneSet {
     // Nothing repairs a dropped message of the application, so only the size limits its queue.
     this.#application = this.#laneSet({ ...this.#options, queueAgeMs: Infinity }, this.#handlers.emptied)

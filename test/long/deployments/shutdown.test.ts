@@ -130,3 +130,22 @@ test('a newcomer hears the goodbye of a member that has not dialled it yet', asy
     ['MEMBER_JOINED', 'MEMBER_LEFT'],
   )
 })
+
+test('a member that is busy while another one drains hears its goodbye', async t => {
+  for (let busyMs = 0; busyMs <= 2_000; busyMs += 50) {
+    const group = new Rollout('delta')
+    const { sim } = group
+    await group.withUsers('old', 'old2')
+    sim.pause('old2')
+    await settled(sim, sim.node('old').drain({ graceMs: busyMs, handOverTimeoutMs: 0 }))
+    sim.crash('old')
+    await sim.run(100)
+    sim.resume('old2')
+    await sim.run(2_000)
+    t.deepEqual(
+      group.codes('old2').filter(code => /LEFT|DIED/.test(code)),
+      ['MEMBER_LEFT'],
+      `${busyMs} ms`,
+    )
+  }
+})
