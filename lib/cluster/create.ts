@@ -17,6 +17,7 @@ import {
   type ResolvedClusterOptions,
   resolveClusterOptions,
 } from './cluster-options.js'
+import { catchEarlyStop } from './early-stop.js'
 import { modeOf, optionsFor, runtimeFor, warnOfMode } from './modes.js'
 import { warnOfFolder } from './persist-warnings.js'
 
@@ -71,7 +72,9 @@ async function join(options: ClusterOptionsInput, role: Role): Promise<Cluster> 
   if (options.runtime !== undefined) return await start(parts)
   const isClient = parts.resolved.mode === 'client'
   const unwatchJoin = watchExit(() => (isClient ? 'before it has joined, so the servers get nothing of it' : undefined))
-  const cluster = await start(parts).finally(unwatchJoin)
+  const started = start(parts)
+  catchEarlyStop(started)
+  const cluster = await started.finally(unwatchJoin)
   const unwatch = watchExit(() => (cluster.hasUnconfirmedWrites ? 'with writes that are not confirmed' : undefined))
   return cluster.on('stateChanged', state => state === 'left' && unwatch())
 }

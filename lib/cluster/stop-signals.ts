@@ -11,7 +11,7 @@ import type { Mode } from './modes.js'
 import { signalConflict } from './signal-conflicts.js'
 
 /** What a shell reports for a process that the signal has ended. */
-const EXIT_CODES = { SIGTERM: 143, SIGINT: 130 }
+export const EXIT_CODES = { SIGTERM: 143, SIGINT: 130 } as const
 const SIGNALS = Object.keys(EXIT_CODES)
 const REQUEST_STARTED = 'http.server.request.start'
 /** npm passes signals on, so one Ctrl-C can arrive twice within this time. */
