@@ -38,7 +38,7 @@ services:
       test: [CMD, node, -e, "fetch('http://localhost:8080/ready').then(({ ok }) => process.exit(ok ? 0 : 1))"]
       interval: 5s
     # A server that stops finishes its requests and hands over what only it has. By default, this takes at most 25 seconds,
-    # and a cleanup 10 more.
+    # and a cleanup 10 more. It takes longer only while another server fetches its last copies.
     stop_grace_period: 40s
 volumes:
   sessions:

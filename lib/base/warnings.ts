@@ -48,6 +48,7 @@ export const WARNINGS = {
   TRIBELINE_LISTENER_ERROR: { subjects: 10 },
   TRIBELINE_LISTENER_FAILED: { everyMs: 60_000 },
   TRIBELINE_MAP_CLOSED: { subjects: 1 },
+  TRIBELINE_LONG_DRAIN: {},
   TRIBELINE_MAP_LOST: {},
   /** For each member. */
   TRIBELINE_MEMBER_DIED: { subjects: 32, everyMs: 60_000 },

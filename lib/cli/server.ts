@@ -100,11 +100,11 @@ const FLAGS = {
   },
   'drain-timeout': {
     value: 'SECONDS',
-    about: 'How long to wait at the end until the others have all sessions. Default: 8',
+    about:
+      'How long to wait at the end until the others have all sessions. Default: 8, and up to 600 while they are fetching',
   },
 } as const
 
-const DRAIN_SECONDS = '8'
 const HOST_LENGTH_MAX = 55
 /** A server joins in a few seconds, also if it gets many sessions. */
 const HINT_MS = 15_000
@@ -131,7 +131,9 @@ export const server: Command = {
 
 async function runServer(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   const { values, terminal, stop } = call
-  const timeoutMs = wholeNumberOf('drain-timeout', values['drain-timeout'] ?? DRAIN_SECONDS, 0, 600) * 1_000
+  const seconds = values['drain-timeout']
+  const timeout =
+    seconds === undefined ? {} : { handOverTimeoutMs: wholeNumberOf('drain-timeout', seconds, 0, 600) * 1_000 }
   const health = values['health-port'] === undefined ? undefined : healthEndpoint(values['health-port'])
   const given = clusterOptionsOf(FLAGS, values, terminal)
   const options: ClusterOptions = {
@@ -166,7 +168,7 @@ async function runServer(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
     // No visitor is sent here, so no load balancer has to notice.
     graceMs: 0,
     requestTimeoutMs: 0,
-    handOverTimeoutMs: timeoutMs,
+    ...timeout,
     signal: call.stopNow,
   })
   const { disk } = cluster.stats()

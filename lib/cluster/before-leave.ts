@@ -40,7 +40,8 @@ export function warnOfUnfinished(what: string, error: unknown): void {
 }
 
 interface Offer {
-  readonly beforeLeave?: (() => unknown) | undefined
+  /** `sharesTime`: it keeps to `requestTimeoutMs` by itself, so its timeout is not the application's. */
+  readonly beforeLeave?: ((() => unknown) & { readonly sharesTime?: boolean }) | undefined
   readonly beforeLeaveTimeoutMs?: number | undefined
 }
 
@@ -52,6 +53,11 @@ export class BeforeLeave {
   /** The first function counts. */
   offer(options: Offer): void {
     if (this.#offer.beforeLeave === undefined) this.#offer = options
+  }
+
+  /** Whether the application has set `beforeLeaveTimeoutMs`. */
+  get hasOwnTime(): boolean {
+    return this.#offer.beforeLeaveTimeoutMs !== undefined && this.#offer.beforeLeave?.sharesTime !== true
   }
 
   /** Runs it once. `leftMs`: its default timeout. Never rejects. */

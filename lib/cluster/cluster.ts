@@ -14,6 +14,7 @@ import type { Channel } from '../channel/channel.js'
 import type { AloneReport } from '../channel/membership/discovery/isolation-detector.js'
 import type { Member } from '../channel/membership/member.js'
 import type { PubSub } from '../channel/pubsub/pubsub.js'
+import type { RpcChannel } from '../channel/rpc/rpc-channel.js'
 import type { ReplicaScope, ScopeStats } from '../replication/replica-scope.js'
 import { untilFlushed } from '../replication/until-flushed.js'
 import type { SessionBackend } from '../sessions/contract/session-backend.js'
@@ -36,7 +37,7 @@ import { Departures } from './departures.js'
 import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, resolveDrainOptions } from './drain.js'
 import { drainOnSignal, type Slot, slots, watchSlot } from './drain-on-signal.js'
 import { DuplicateNames } from './duplicate-names.js'
-import { handOverAll } from './hand-over.js'
+import { fetchProgressOf, MemberHandOver } from './hand-over.js'
 import { watchOverload } from './overload.js'
 import { adminDepsOf, SessionLayer } from './session-layer.js'
 import { StartWatch } from './start-watch.js'
@@ -97,6 +98,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   readonly #options: ResolvedClusterOptions
   readonly #shared: SharedState
   readonly #departures: Departures
+  readonly #fetches: RpcChannel
   readonly #log: ClusterLog
   readonly #start: StartWatch
   readonly #layer: SessionLayer
@@ -151,7 +153,9 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
     this.#overload = watchOverload(this, runtime.clock, options)
     const { replication } = options
     const storage = this.#layer.storage?.tables
-    this.#shared = new SharedState({ runtime, channel, replication, maxBytes, storage, isLeaving, hasLeft })
+    const isReady = (id: string): boolean => this.#layer.replicated.scope.replica.readiness.isReady(id)
+    this.#shared = new SharedState({ runtime, channel, replication, maxBytes, storage, isLeaving, isReady, hasLeft })
+    this.#fetches = channel.rpc('~fetches', () => fetchProgressOf(this.#layer, this.#shared))
     const { backend } = this.#layer
     this.#backend = backend
     this.routeOf = backend.topology.kind === 'partitioned' ? id => backend.topology.routeOf(id) : undefined
@@ -340,7 +344,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * 3. The member waits until the other members have all its sessions and map entries. If it has the last copy, it also
    *    waits for a member that is joining, and under PM2 or `node:cluster` for one to appear. Then it leaves.
    *
-   * Each step has a timeout. Call `drain` from your own signal listener, as in the example, or use {@link drainOnSignal}.
+   * Each step has a timeout. The third continues beyond it while other members are fetching last copies. Call `drain` from your own signal listener, as in the example, or use {@link drainOnSignal}.
    *
    * Further calls return the result of the first one. Calling `leave` in the meantime ends the waiting.
    *
@@ -355,7 +359,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * ```
    */
   async drain(options: DrainOptions = {}): Promise<DrainReport> {
-    const resolved = resolveDrainOptions(options, this.#runtime.supervisor, this.#options.mode === 'client')
+    const resolved = resolveDrainOptions(options, this.#runtime.supervisor, this.channel.local)
     this.#beforeLeave.offer(options)
     this.#drained ??= held(this.#runtime.clock, this.#drain(resolved))
     const report = await this.#drained
@@ -407,6 +411,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       layer: this.#layer,
       shared: this.#shared,
       log: this.#log,
+      fetches: this.#fetches,
       isLeaving: this.#departures.isLeaving,
       endsSessions: this.#options.mode !== undefined || this.#options.sessions.expireSessionsOnShutdown,
     }
@@ -421,8 +426,9 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
         endConnections: () => this.#ending.abort(),
         queueWaitMs: () => queueOf(this)?.waitMs ?? 0,
         beforeLeave: (leftMs, signal) => this.#beforeLeave.run(this.#runtime.clock, leftMs, signal),
+        hasOwnTime: () => this.#beforeLeave.hasOwnTime,
         drainRpcs: (timeoutMs, signal) => this.channel.drainRpcs(timeoutMs, signal),
-        handOver: (timeoutMs, signal) => handOverAll(parts, timeoutMs, signal),
+        handOver: (timeoutMs, maxMs, signal) => new MemberHandOver(parts, signal).run(timeoutMs, maxMs),
         leave: () => this.leave(),
       },
       options,

@@ -91,6 +91,7 @@ async function drainAll(options: DrainOptions, hasLastWork: boolean): Promise<un
       served.fulfil()
       return finished.promise
     }
+    beforeLeave.sharesTime = options.beforeLeaveTimeoutMs === undefined
     startMs = steadyMs()
     drains.set(
       cluster,

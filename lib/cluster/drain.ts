@@ -3,6 +3,7 @@ import { accepted, checkNames, type RulesOf, resolve, wholeNumber } from '../bas
 import { isInWatchMode } from '../base/runtime/node-development.js'
 import type { Clock, Supervisor } from '../base/runtime/runtime.js'
 import { pollUntil, TimeLimit } from '../base/runtime/time-limit.js'
+import type { Member } from '../channel/membership/member.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
 import { type EndableServer, ServerEnd } from '../web/http/service/server-end.js'
 import { timeToKillMs } from './hand-over.js'
@@ -39,7 +40,8 @@ export interface DrainOptions {
   readonly beforeLeaveTimeoutMs?: number | undefined
   /**
    * How long to wait until the other members, or a successor, have everything that this member has. 0 to 600,000; default
-   * 5,000, or more if PM2's `kill_timeout` allows it.
+   * 5,000, or more if PM2's `kill_timeout` allows it. Without this option, the wait then continues for up to ten minutes while
+   * data would be lost, and a member that stays is fetching it.
    */
   readonly handOverTimeoutMs?: number
   /** Aborting this signal ends all waiting at once, also for running requests, and the member leaves. */
@@ -72,6 +74,10 @@ export interface ResolvedDrainOptions {
   readonly graceMs: number
   readonly requestTimeoutMs: number
   readonly handOverTimeoutMs: number
+  /** The limit of a handover that still advances. */
+  readonly handOverMaxMs: number
+  /** See {@link timeToKillMs}. It counts from the start of the drain. */
+  readonly killAfterMs: number
   readonly signal: AbortSignal | undefined
 }
 
@@ -86,8 +92,10 @@ interface DrainDeps {
   /** See `RequestQueue.waitMs`. */
   queueWaitMs?(): number
   beforeLeave?(leftMs: number, signal: AbortSignal): Promise<void> | undefined
+  /** Whether `beforeLeave` has a timeout of its own. */
+  hasOwnTime?(): boolean
   drainRpcs(timeoutMs: number, signal: AbortSignal): Promise<void>
-  handOver(timeoutMs: number, signal: AbortSignal): Promise<readonly HandOverReport[]>
+  handOver(timeoutMs: number, maxMs: number, signal: AbortSignal): Promise<readonly HandOverReport[]>
   leave(): Promise<void>
 }
 
@@ -102,6 +110,9 @@ const RULES: RulesOf<Times> = {
 const CLIENT_RULES = { ...RULES, graceMs: upToTenMinutes(0) }
 /** A browser keeps connections open, for which a restart must not wait. */
 const WATCH_RULES = { ...CLIENT_RULES, requestTimeoutMs: upToTenMinutes(200) }
+/** The default `handOverTimeoutMs` of a session server, which has no `graceMs` in which its sessions could move. */
+const SERVER_HAND_OVER_MS = 8_000
+const HAND_OVER_MAX_MS = 600_000
 /** The highest `beforeLeaveTimeoutMs`. */
 export const BEFORE_LEAVE_MAX_MS = 86_400_000
 /** The names in {@link DrainOptions}. */
@@ -121,7 +132,7 @@ function upToTenMinutes(fallbackMs: number): RulesOf<Times>['graceMs'] {
 export function resolveDrainOptions(
   options: DrainOptions = {},
   supervisor?: Supervisor,
-  isClient = false,
+  { isClient, isSessionServer }: Pick<Member, 'isClient' | 'isSessionServer'> = {},
 ): ResolvedDrainOptions {
   checkNames(options, DRAIN_OPTIONS)
   const { server, signal, beforeLeave, beforeLeaveTimeoutMs = 0, ...times } = options
@@ -137,13 +148,24 @@ export function resolveDrainOptions(
   }
   const rules = isInWatchMode() ? WATCH_RULES : isClient ? CLIENT_RULES : RULES
   const resolved = resolve<Times>(rules, times)
-  const allowedMs = times.handOverTimeoutMs === undefined ? (timeToKillMs(supervisor) ?? 0) - resolved.graceMs : 0
-  return { ...resolved, handOverTimeoutMs: Math.max(resolved.handOverTimeoutMs, allowedMs), servers, signal }
+  const killAfterMs = timeToKillMs(supervisor)
+  const defaultMs = isSessionServer
+    ? SERVER_HAND_OVER_MS
+    : Math.max(resolved.handOverTimeoutMs, (killAfterMs ?? 0) - resolved.graceMs)
+  return {
+    ...resolved,
+    handOverTimeoutMs: times.handOverTimeoutMs ?? defaultMs,
+    handOverMaxMs: times.handOverTimeoutMs ?? HAND_OVER_MAX_MS,
+    killAfterMs: killAfterMs ?? Infinity,
+    servers,
+    signal,
+  }
 }
 
 /** Takes a member out of service; see `Cluster.drain`. What requests write after the hand-over would be lost. */
 export async function drain(deps: DrainDeps, options: ResolvedDrainOptions): Promise<DrainReport> {
   const { clock } = deps
+  const killAtMs = clock.monotonic() + options.killAfterMs
   const cut = AbortSignal.any([deps.left, ...(options.signal === undefined ? [] : [options.signal])])
   const ends = options.servers.map(server => new ServerEnd(server, clock))
   const begun = deps.beginHandOver(options.graceMs + options.handOverTimeoutMs, cut)
@@ -159,15 +181,17 @@ export async function drain(deps: DrainDeps, options: ResolvedDrainOptions): Pro
     // Queued requests may belong to a server that the caller has not named. Those that arrive later do not prolong the wait.
     const areServed = (): boolean => cut.aborted || (deps.queueWaitMs?.() ?? 0) <= clock.monotonic() - beganMs
     if (!areServed()) await pollUntil(clock, areServed, endMs - clock.monotonic())
-    if (!deps.left.aborted) await deps.beforeLeave?.(endMs - clock.monotonic(), cut)
+    const leftMs = endMs - clock.monotonic()
+    if (!deps.left.aborted) await deps.beforeLeave?.(leftMs, cut)
     // Only now, because a member that still serves requests must hear of invalidations.
-    await deps.drainRpcs(Math.max(0, endMs - clock.monotonic()), cut)
+    await deps.drainRpcs(Math.max(0, deps.hasOwnTime?.() === true ? leftMs : endMs - clock.monotonic()), cut)
   })
   let reports: readonly HandOverReport[] = []
   const handOverMs = await timed(clock, async () => {
     const limit = new TimeLimit(clock, options.handOverTimeoutMs)
+    const endMs = Math.min(killAtMs, clock.monotonic() + options.handOverMaxMs)
     await begun
-    reports = await deps.handOver(limit.leftMs, cut)
+    reports = await deps.handOver(limit.leftMs, endMs - clock.monotonic(), cut)
     limit.cancel()
   })
   const aborted = cut.aborted

@@ -1,10 +1,13 @@
 import type { Runtime, Supervisor } from '../base/runtime/runtime.js'
-import { pollUntil, TimeLimit } from '../base/runtime/time-limit.js'
+import { inTime, pollUntil, sleep, TimeLimit } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
+import type { RpcChannel } from '../channel/rpc/rpc-channel.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
+import { entriesOf } from '../state/entries/entries.js'
 import type { SharedState } from '../state/shared-state.js'
 import type { ClusterLog } from './cluster-log.js'
+import { type FetchProgress, FetchWatch } from './fetch-watch.js'
 import type { SessionLayer } from './session-layer.js'
 import { stopSignals } from './stop-signals.js'
 
@@ -12,6 +15,23 @@ import { stopSignals } from './stop-signals.js'
 const APPEAR_MS = 3_000
 /** Time to log a loss and to leave, before the supervisor kills the process. */
 const EXIT_MS = 400
+/** A further attempt begins at most this often. */
+const AGAIN_MS = 100
+/** A slow disk must not keep the warning from being printed before a kill. */
+const STORE_MS = 1_000
+/** The name of the sessions among those of maps and counters, which have a colon. */
+const SESSIONS = 'sessions'
+const KILL_TIMEOUTS =
+  'terminationGracePeriodSeconds in Kubernetes, stop_grace_period in Compose, or TimeoutStopSec in systemd'
+
+type Reports = [sessions: HandOverReport, ...maps: HandOverReport[]]
+
+/** The sessions, or the keys of a map or counters, that would end with this member. */
+interface Missing {
+  readonly part: string
+  readonly count: number
+  readonly isOnDisk: boolean
+}
 
 interface HandOverDeps {
   readonly runtime: Runtime
@@ -21,6 +41,8 @@ interface HandOverDeps {
   readonly log: ClusterLog
   /** Whether the sessions here are meant to end with this process. */
   readonly endsSessions: boolean
+  /** Asks another member for its {@link fetchProgressOf}. */
+  readonly fetches: RpcChannel
   isLeaving(id: MemberId): boolean
 }
 
@@ -29,41 +51,138 @@ export function timeToKillMs({ killTimeoutMs }: Supervisor = {}): number | undef
   return killTimeoutMs === undefined ? undefined : killTimeoutMs - EXIT_MS
 }
 
-/**
- * Hands sessions and maps over. If some would be lost, it waits until a member that is joining is ready, and tries again. A supervisor
- * stops the old process as soon as the new one listens, which can be before it has joined. So there it also waits for one to appear.
- */
-export async function handOverAll(
-  deps: HandOverDeps,
-  timeoutMs: number,
-  signal: AbortSignal,
-): Promise<HandOverReport[]> {
-  const { runtime, channel, layer, shared, isLeaving } = deps
-  const { clock, supervisor } = runtime
-  const limit = new TimeLimit(clock, timeoutMs)
-  const appearMs = supervisor === undefined ? 0 : Math.min(APPEAR_MS, timeToKillMs(supervisor) ?? Infinity)
-  const appearByMs = clock.monotonic() + appearMs
-  const staying = (): MemberId[] => channel.hosts.flatMap(({ id }) => (isLeaving(id) ? [] : id))
-  const isReady = (id: MemberId): boolean => layer.replicated.scope.replica.readiness.isReady(id)
-  for (;;) {
-    const tried = new Set(staying().filter(isReady))
-    const successors = (): MemberId[] => staying().filter(id => !tried.has(id))
-    const isExpected = (): boolean => !signal.aborted && (successors().length > 0 || clock.monotonic() < appearByMs)
-    const [sessions, ...maps] = await Promise.all([
-      layer.backend.handOver(limit.leftMs, signal),
-      // Node 20 warns of more than ten listeners on one signal.
-      ...shared.replicated.map(part => part.handOver(limit.leftMs, AbortSignal.any([signal]))),
-    ])
-    const isOnDisk = layer.storage !== undefined && layer.storage.problem === undefined
-    const lost = isOnDisk || deps.endsSessions ? 0 : sessions.undelivered
-    const wouldLose = lost > 0 || maps.some(({ undelivered }) => undelivered > 0)
-    if (!wouldLose || limit.leftMs === 0 || !isExpected()) {
-      limit.cancel()
-      warnOfLoss(deps, lost)
-      return [sessions, ...maps]
-    }
-    await pollUntil(clock, () => successors().some(isReady) || !isExpected(), limit.leftMs)
+/** What this member tells one that drains. */
+export function fetchProgressOf({ backend, replicated }: SessionLayer, shared: SharedState): FetchProgress {
+  return [
+    [SESSIONS, replicated.scope.replica.transferProgress + (backend.transferProgress ?? 0)],
+    ...shared.replicated.map(entriesOf).map(({ name, shared }) => [name, shared.repair.progressAtMs] as const),
+  ]
+}
+
+/** Hands the sessions, maps and counters of a draining member over to the members that stay. */
+export class MemberHandOver {
+  readonly #deps: HandOverDeps
+  readonly #signal: AbortSignal
+  /** Whether a member was starting at some time. It opens its maps only when it has the sessions. */
+  #hasSuccessor = false
+  /** As of the last attempt. */
+  #missing: readonly Missing[] = []
+
+  constructor(deps: HandOverDeps, signal: AbortSignal) {
+    this.#deps = deps
+    this.#signal = signal
   }
+
+  /** Waits up to `timeoutMs`. It continues up to `maxMs` while data would be lost, and a member that stays is fetching. */
+  async run(timeoutMs: number, maxMs: number): Promise<HandOverReport[]> {
+    const {
+      runtime: { clock },
+      fetches,
+    } = this.#deps
+    const [limit, endMs] = [new TimeLimit(clock, timeoutMs), clock.monotonic() + maxMs]
+    const watch = new FetchWatch(clock, fetches, () => this.#staying)
+    const moreMs = (): number =>
+      this.#signal.aborted
+        ? 0
+        : Math.min(
+            endMs - clock.monotonic(),
+            watch.leftMs((id, part) => this.#saves(id, part)),
+          )
+    let reports = await this.#attemptWithin(limit)
+    let warned: Promise<void> | undefined
+    for (let ms = moreMs(); ms > 0; ms = moreMs()) {
+      if (limit.leftMs === 0) warned ??= this.#warnOfDelay()
+      ;[reports] = await Promise.all([this.#attempt(Math.min(ms, limit.leftMs || ms)), sleep(clock, AGAIN_MS), warned])
+    }
+    limit.cancel()
+    watch.stop()
+    warnOfLoss(this.#deps, this.#lostIn(reports))
+    return reports
+  }
+
+  /**
+   * If data would be lost, it waits until a member that is joining is ready, and tries again. A supervisor stops the old process as
+   * soon as the new one listens, which can be before it has joined. So there it also waits for one to appear.
+   */
+  async #attemptWithin(limit: TimeLimit): Promise<Reports> {
+    const { clock, supervisor } = this.#deps.runtime
+    const appearMs = supervisor === undefined ? 0 : Math.min(APPEAR_MS, timeToKillMs(supervisor) ?? Infinity)
+    const appearByMs = clock.monotonic() + appearMs
+    for (;;) {
+      const tried = new Set(this.#staying.filter(this.#isReady))
+      const successors = (): MemberId[] => this.#staying.filter(id => !tried.has(id))
+      const isExpected = (): boolean =>
+        !this.#signal.aborted && (successors().length > 0 || clock.monotonic() < appearByMs)
+      const reports = await this.#attempt(limit.leftMs)
+      const wouldLose =
+        this.#lostIn(reports) > 0 ||
+        reports.slice(1).some(({ undelivered }) => undelivered > 0) ||
+        successors().some(id => this.#missingFor(id).length > 0)
+      if (!wouldLose || limit.leftMs === 0 || !isExpected()) return reports
+      await pollUntil(clock, () => successors().some(this.#isReady) || !isExpected(), limit.leftMs)
+    }
+  }
+
+  async #attempt(timeoutMs: number): Promise<Reports> {
+    const { layer, shared, endsSessions } = this.#deps
+    const parts = shared.replicated.map(entriesOf)
+    this.#hasSuccessor ||= !this.#staying.every(this.#isReady)
+    const [sessions, ...maps] = await Promise.all([
+      layer.backend.handOver(timeoutMs, this.#signal),
+      // Node 20 warns of more than ten listeners on one signal.
+      ...parts.map(part => part.handOver(timeoutMs, AbortSignal.any([this.#signal]))),
+    ])
+    const isOnDisk = this.#isOnDisk
+    this.#missing = [
+      {
+        part: SESSIONS,
+        isOnDisk,
+        count: endsSessions ? 0 : Math.max(sessions.undelivered, layer.backend.lastCopies ?? 0),
+      },
+      // The report of a map leaves out what is on the disk.
+      ...parts.map((part, at) => ({
+        part: part.name,
+        isOnDisk: maps[at]!.undelivered === 0,
+        count: this.#staying.some(id => part.isCopiedBy(id)) ? maps[at]!.undelivered : part.size,
+      })),
+    ].filter(({ count }) => count > 0)
+    return [sessions, ...maps]
+  }
+
+  /** Whether data depends on this copy to this member. */
+  #saves(id: MemberId, part: string): boolean {
+    return this.#missingFor(id).some(missing => missing.part === part || (part === SESSIONS && this.#hasSuccessor))
+  }
+
+  /** A disk can end with its container, so it counts only for a member that shares the folder. */
+  #missingFor(id: MemberId): Missing[] {
+    const sharesFolder = this.#deps.layer.replicated.scope.replica.kept.awaited.present.own.includes(id)
+    return this.#missing.filter(({ isOnDisk }) => !(isOnDisk && sharesFolder))
+  }
+
+  /** A kill may follow at any time, so the disk is written first. */
+  async #warnOfDelay(): Promise<void> {
+    const { runtime, layer, log } = this.#deps
+    const left = this.#missing.map(({ part, count }) => `${part}: ${count}`).join(', ')
+    await inTime(runtime.clock, Promise.resolve(layer.storage?.stored?.()), STORE_MS)
+    const cause = `continues its graceful shutdown, because other members are still copying its last copies (${left})`
+    log.warn('TRIBELINE_LONG_DRAIN', `${cause}. If it is killed first, raise ${KILL_TIMEOUTS}`)
+  }
+
+  #lostIn([sessions]: Reports): number {
+    return this.#isOnDisk || this.#deps.endsSessions ? 0 : sessions.undelivered
+  }
+
+  get #isOnDisk(): boolean {
+    const { storage } = this.#deps.layer
+    return storage !== undefined && storage.problem === undefined
+  }
+
+  get #staying(): MemberId[] {
+    return this.#deps.channel.hosts.flatMap(({ id }) => (this.#deps.isLeaving(id) ? [] : id))
+  }
+
+  readonly #isReady = (id: MemberId): boolean => this.#deps.layer.replicated.scope.replica.readiness.isReady(id)
 }
 
 /** Maps and databases have warnings of their own. */

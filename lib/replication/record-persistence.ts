@@ -24,6 +24,8 @@ export interface MemberStorage {
   readonly health?: { readonly problem: string | undefined }
   /** Whether the records of an earlier process are still being read. */
   readonly isReading?: boolean
+  /** As `RecordPersistence.stored`, for all scopes. @internal */
+  stored?(): Promise<boolean>
   scope(name: string): RecordPersistence
   /** Warns if one of these scopes has records, because this member will not open them. Never rejects. */
   reportUnused?(names: readonly string[]): Promise<void>

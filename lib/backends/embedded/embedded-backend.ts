@@ -89,6 +89,7 @@ export class EmbeddedBackend implements SessionBackend {
   /** Listens for members that use partitions, while there are none here. */
   #partitionWatch: Topic | undefined
   #closedStats = NOTHING
+  #isStarting = true
   #hasHandedOver = false
   /** Writes of the near cache that were lost before the first hand-over. */
   #lostBefore: number | undefined
@@ -288,6 +289,7 @@ export class EmbeddedBackend implements SessionBackend {
         formerName: () => this.#replicated.replica.kept.awaited.formerName,
         formerOwners: () => this.#replicated.replica.kept.awaited.owners.map(({ name }) => name),
       },
+      isStarting: this.#isStarting,
       observer: this.#deps.observer,
       hasEnded: id => channel.hasEnded(id),
       place,
@@ -349,12 +351,23 @@ export class EmbeddedBackend implements SessionBackend {
     await this.#until(() => difference() !== undefined || (isCopied && (isInSync() || isStuck())))
     const error = difference()
     if (error !== undefined) throw error
+    this.#isStarting = false
+    this.#partitioned?.partitions.started()
     new PersistedPartitions(this.#deps.storage).reportBeyond(this.#partitioned?.partitions.options.partitions ?? 0)
+  }
+
+  get lastCopies(): number {
+    const partitions = this.#partitioned?.partitions
+    const copies = [...(partitions?.copies ?? [])].filter(([each]) => !partitions?.mayRelyOnPlan(each))
+    return copies.reduce((sum, [, { replica }]) => sum + replica.size, 0)
   }
 
   get transferProgress(): number {
     const copies = [...(this.#partitioned?.partitions.copies.values() ?? [])]
-    return copies.reduce((sum, { replica }) => sum + replica.transferProgress, 0)
+    return copies.reduce(
+      (sum, { replica }) => sum + replica.transferProgress,
+      this.#partitioned?.partitions.latePieces ?? 0,
+    )
   }
 
   /**
@@ -367,11 +380,11 @@ export class EmbeddedBackend implements SessionBackend {
     // Polls are counted, so a pause or a busy host does not use up the time.
     let idlePolls = 0
     return () => {
-      const { copies, incomplete = 0 } = this.#partitioned?.partitions ?? {}
+      const { copies, incomplete = 0, mustWait } = this.#partitioned?.partitions ?? {}
       const replicas = [...(copies?.values() ?? [])].map(({ replica }) => replica)
       const progress = this.transferProgress
       const awaitsDisk = this.#deps.storage?.isReading || replicas.some(({ kept }) => kept.awaited.pending.length > 0)
-      idlePolls = incomplete < fewest || progress !== copied || awaitsDisk ? 0 : idlePolls + 1
+      idlePolls = incomplete < fewest || progress !== copied || awaitsDisk || mustWait ? 0 : idlePolls + 1
       fewest = Math.min(fewest, incomplete)
       copied = progress
       return idlePolls * POLL_MS >= STUCK_MS
@@ -426,15 +439,14 @@ async function handOverPartitions(
     [...copies].some(
       ([each, copy]) => partitions.wanted(each).length > 0 && (introductions.doAllPlace || !copy.isEmpty),
     )
+  const isLeaving = (opening: MemberId): boolean =>
+    topic.members.some(({ id }) => isOpeningOf(id, opening) && partitions.isLeaving(id))
+  const marks = [...copies].map(([each, { replica }]) => ({ each, report: replica.handOver.mark(isLeaving) }))
   partitions.leaveNow()
   await until(() => !canMove() && store.unacknowledged.pending === 0)
   const { pending, lost } = store.unacknowledged
-  const reports: HandOverReport[] = [{ undelivered: pending + lost - lostBefore, behind: [] }]
-  const isLeaving = (opening: MemberId): boolean =>
-    topic.members.some(({ id }) => isOpeningOf(id, opening) && partitions.isLeaving(id))
-  // Without time to wait, each copy reports at once.
-  for (const { replica } of copies.values()) replica.handOver.start(0, report => reports.push(report), isLeaving)
-  return reports
+  const ofCopies = marks.flatMap(({ each, report }) => (copies.has(each) ? report() : []))
+  return [{ undelivered: pending + lost - lostBefore, behind: [] }, ...ofCopies]
 }
 
 /** A client may also know of writes to its earlier sessions, in other partitions. */

@@ -8,6 +8,8 @@ import { digestRequest } from './digest-request.js'
 
 /** If the other members do not respond, they are asked again after this. */
 const ASK_AGAIN_MS = 200
+/** Nothing waits any longer for a transfer of last copies that has not advanced for this long. */
+export const NO_PROGRESS_MS = 5_000
 
 /** What the other members have when a member is about to leave. */
 export interface HandOverReport {
@@ -61,6 +63,16 @@ export class HandOver {
     this.tick()
     return () => {
       if (this.#waiting.delete(waiting)) done(this.#report(waiting))
+    }
+  }
+
+  /** As {@link start}, for a caller that waits in its own way. The result reports on what is here now, and on later writes of this member. @internal */
+  mark(isLeaving: IsLeaving): () => HandOverReport {
+    const target = this.#copy.seen.digest()
+    return () => {
+      this.#touches.flush()
+      this.#ask()
+      return this.#report({ target, isLeaving })
     }
   }
 
@@ -119,7 +131,7 @@ export class HandOver {
     this.#copy.env.send('all', digestRequest(this.#copy, this.#peers))
   }
 
-  #report({ target, isLeaving }: Waiting): HandOverReport {
+  #report({ target, isLeaving }: Pick<Waiting, 'target' | 'isLeaving'>): HandOverReport {
     const behind = this.#behind()
     const held = this.#held(isLeaving)
     if (held.covers(target) && held.covers(this.#written())) return { undelivered: 0, behind }

@@ -83,7 +83,7 @@ class Running {
  * off, the next one skips the buckets that are equal by then.
  */
 export class TransferClient {
-  /** Grows while transfers get on: a donor has sent a piece that could be merged, or serves others first. */
+  /** Grows while transfers get on: a donor has sent a piece of which nothing was refused, or serves others first. */
   progress = 0
   readonly #copy: LocalCopy
   readonly #peers: Peers
@@ -151,7 +151,12 @@ export class TransferClient {
 
   chunk(message: Chunk, from: MemberId): void {
     const run = this.#current(message.id, from)
-    if (run?.seen === undefined) return
+    if (run?.seen !== undefined) this.#take(message, run)
+    // A duplicate counts too. On a slow link, the next new piece can be seconds behind it.
+    if (run?.isIncomplete !== true) this.progress++
+  }
+
+  #take(message: Chunk, run: Running): void {
     let lane: Lane | undefined
     for (const part of message.parts) {
       lane = laneOf(run, part.bucket)
@@ -164,7 +169,6 @@ export class TransferClient {
       // This piece has been merged already. It is a late response to a request that was repeated.
       if (part.upTo !== undefined && !isBehind(lane.after, part.upTo)) continue
       this.#merge(part, run)
-      if (!run.isIncomplete) this.progress++
       lane.after = part.upTo
       lane.retries = 0
       lane.activeAtMs = this.#copy.now()

@@ -46,6 +46,8 @@ export interface SessionBackend {
   readonly ready: Promise<void>
   /** Changes while copies of partitions arrive. */
   readonly transferProgress?: number
+  /** In a handover: how many records are in partitions that only leaving or starting members have. */
+  readonly lastCopies?: number
   /** Unset: the sessions do not depend on other members, so this one is ready when it has started. */
   readonly readiness?: ReadinessRule
   /**

@@ -98,3 +98,15 @@ test('leave ends with a warning if the disk hangs', async t => {
   await hosts.done(member!.leave())
   t.regex(hosts.warnings.join(), /has not synced the journals/)
 })
+
+for (const [options, expected] of [
+  [{ beforeLeaveTimeoutMs: 60_000 }, 'answered'],
+  [{}, 'cut'],
+] as const) {
+  test(`after a long beforeLeave with ${JSON.stringify(options)}, a running call is ${expected}`, async t => {
+    const { group, b, wait, call } = await sleepers()
+    void b.drain({ graceMs: 0, beforeLeave: () => wait('b', 9_900), ...options })
+    await group.run(9_800)
+    t.is(await group.within(10_000, call(b, 6_000)), expected)
+  })
+}

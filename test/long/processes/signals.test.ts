@@ -213,3 +213,17 @@ test('a standalone cluster sets no fake timers, and leaves under them', async t 
     console.log(cluster.state)`
   t.like(await run(script, { TRIBELINE_MODE: 'standalone' }), { code: 0, stdout: 'left\n' })
 })
+
+for (const [options, expected] of [
+  ['beforeLeaveTimeoutMs: 60_000', 'answered\n'],
+  ['', ''],
+] as const) {
+  test(`at a signal, beforeLeave with "${options}" leaves a running call ${expected ? 'its' : 'no'} time`, async t => {
+    const { stdout } = await run(`const { channel } = await shared()
+      const rpc = channel.rpc('slow', () => delay(3_500).then(() => console.log('answered')))
+      const beforeLeave = () => delay(5_900).then(() => void rpc.call(channel.local, null, { timeoutMs: 9_000 }).catch(() => {}))
+      shared.drainOnSignal({ graceMs: 0, requestTimeoutMs: 6_000, beforeLeave, ${options} })
+      send('SIGTERM')`)
+    t.is(stdout, expected)
+  })
+}

@@ -83,6 +83,7 @@ function readAnnouncement(fields: Decoded<AnnouncementFields>): Announcement {
     place: { name, weight, replicationGroup, backupGroup: backupGroup ?? undefined, location, holdsAll },
     options: { partitions, backupCopies, backupChoice: fields.isPaired ? 'paired' : 'spread' },
     ...{ version, isLeaving, isServing, isUsing, open, awayMs },
+    ...(fields.isStarting && { isStarting: true }),
     disk: fields.hasDisk ? { isOpen: fields.isDiskOpen, formerName: formerName ?? undefined } : undefined,
     orphans: new Set(atMost(fields.orphans).map(({ partition }) => partition)),
   }

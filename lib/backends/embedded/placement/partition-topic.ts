@@ -8,6 +8,7 @@ import { openingId } from './opening-id.js'
 /** From `replication.proto`: the tag that begins each message, and the kinds `askDigest`, `digest` and `reconcileStart`. */
 const KIND_TAG = 8
 const REPEATED_KINDS: readonly (number | undefined)[] = [8, 9, 12]
+const RECONCILE_CHUNK = 16
 /** A message that is not acknowledged after this counts as lost. */
 const LOST_MS = 5_000
 
@@ -196,6 +197,11 @@ function has(fellows: readonly Fellow[], { member, openedAtMs }: Fellow): boolea
 
 function sameFellows(a: readonly Fellow[], b: readonly Fellow[]): boolean {
   return a.length === b.length && a.every(fellow => has(b, fellow))
+}
+
+/** Whether a replica's message is a piece of a state transfer. */
+export function isPiece(message: Uint8Array): boolean {
+  return message[0] === KIND_TAG && message[1] === RECONCILE_CHUNK
 }
 
 /** For a message that replicas repeat: a number that it shares with the messages that it makes needless. Otherwise undefined. */

@@ -69,6 +69,8 @@ export interface PartitionedStoreDeps {
   hasEnded(id: MemberId): boolean
   /** Default: the member started with nothing awaited. */
   readonly start?: StartKnowledge
+  /** See `Announcement`. Default: false. */
+  readonly isStarting?: boolean
   readonly observer?: PartitionsObserver
   readonly place: Place
   readonly options: PlacementOptions
@@ -123,6 +125,7 @@ export class PartitionedStore implements RecordStore {
       objectBudget: deps.objectBudget,
       persisted: new PersistedPartitions(deps.storage),
       start: deps.start,
+      isStarting: deps.isStarting === true,
       observer: deps.observer,
       openTopic: listener => deps.openTopic(listener),
       mayOpen: () => deps.mayOpen?.() ?? true,

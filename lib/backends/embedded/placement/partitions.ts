@@ -19,12 +19,12 @@ import { type Announcement, Announcements, type OpenPartition, PASSED_ON_MS } fr
 import { Doubts, type StartKnowledge } from './doubts.js'
 import { HashNotes } from './hash-notes.js'
 import { Introductions } from './introductions.js'
-import { lastCopiesFor, TransferPriority } from './last-copies.js'
+import { isKept, lastCopiesFor, TransferPriority } from './last-copies.js'
 import { decodeNote, encodeNote, type Note } from './notes.js'
 import { isOpeningOf, OpeningTimes } from './opening-id.js'
 import { OwnerPlan } from './owner-plan.js'
 import { PartitionCopy } from './partition-copy.js'
-import { bodyOf, type Fellow, FROM_CLIENT, isNote, readHead } from './partition-topic.js'
+import { bodyOf, type Fellow, FROM_CLIENT, isNote, isPiece, readHead } from './partition-topic.js'
 import type { PersistedPartitions } from './persisted-partitions.js'
 import type { Place, PlacementOptions } from './placement.js'
 import type { PlacementRules } from './rules.js'
@@ -64,6 +64,8 @@ interface PartitionsDeps {
   /** See `TableMemory`. */
   readonly objectBudget?: ObjectBudget | undefined
   readonly persisted: PersistedPartitions
+  /** If true, call `started` later. */
+  readonly isStarting: boolean
   readonly start: StartKnowledge | undefined
   /** Whether this member has looked for others long enough, so that it opens only what it should own. */
   mayOpen(): boolean
@@ -91,6 +93,10 @@ export class Partitions implements TopicListener {
   readonly introductions: Introductions
   readonly openingTimes: OpeningTimes = new OpeningTimes()
   isClosed = false
+  /** Whether this member opens no further partitions at present, because last copies move first. */
+  mustWait = false
+  /** Duplicates that have arrived for complete copies. On a slow link, the pieces of other copies are behind them. */
+  latePieces = 0
   readonly #deps: PartitionsDeps
   /** All copies share the limits and the timer. */
   readonly #limits: SharedLimits
@@ -104,6 +110,8 @@ export class Partitions implements TopicListener {
   #hasOpened = false
   #viewSinceMs: number
   #version = 0
+  #isStarting: boolean
+  #lastCopiesProgress = 0
   #isLeaving = false
   #isStopping = false
   #isServing = false
@@ -122,6 +130,7 @@ export class Partitions implements TopicListener {
     const options = resolveReplicaOptions(deps.replication)
     this.#deps = deps
     this.#weight = deps.place.weight
+    this.#isStarting = deps.isStarting
     this.#isUsing = deps.place.holdsAll !== true
     this.#limits = new SharedLimits(options, deps.objectBudget)
     this.ticks = new SharedTicks(deps.clock, options, () => this.#ticker.hurry())
@@ -259,6 +268,12 @@ export class Partitions implements TopicListener {
     this.#changed()
   }
 
+  /** Announces that the application has its cluster, and so can drain it. */
+  started(): void {
+    this.#isStarting = false
+    this.#changed()
+  }
+
   /** Announces that this member serves requests of clients. */
   serve(): void {
     this.#hasNews ||= !this.#isServing
@@ -307,6 +322,12 @@ export class Partitions implements TopicListener {
     return Math.min(1 + this.options.backupCopies, this.wanted(partition).length + leaving.length + this.#ownersAway())
   }
 
+  /** Whether the copy here may close on the promises of the planned owners, although a rollback kills those that are starting. */
+  mayRelyOnPlan(partition: number): boolean {
+    if (this.#isLeaving) return isKept(partition, this.introductions.present)
+    return this.wanted(partition).every(id => this.#announcements.get(id)?.isStarting !== true)
+  }
+
   /** Gives away each partition that keeps all its copies without this member. Returns whether none is left here. */
   leave(): boolean {
     if (!this.#isLeaving) {
@@ -349,6 +370,7 @@ export class Partitions implements TopicListener {
     if (head === undefined || copy === undefined) return 'rejected'
     const body = bodyOf(payload)
     if (payload[0] === FROM_CLIENT) return copy.topic.receiveFromClient(body, from)
+    if (copy.isComplete && isPiece(body)) this.latePieces++
     return copy.topic.receive(body, from, head, isDelta(body) || isPart(body))
   }
 
@@ -395,9 +417,9 @@ export class Partitions implements TopicListener {
   #reportLoss(member: Member): void {
     const last = this.#announcements.get(member.id)
     if (last === undefined || last.disk !== undefined) return
-    const isKept = (each: number): boolean =>
+    const hasCopy = (each: number): boolean =>
       this.copies.get(each)?.isComplete === true || this.first(each) !== undefined
-    const lost = [...last.open].filter(([partition, { isComplete }]) => isComplete && !isKept(partition))
+    const lost = [...last.open].filter(([partition, { isComplete }]) => isComplete && !hasCopy(partition))
     if (lost.length > 0) this.#deps.observer?.partitionsLost(member, lost.length)
   }
 
@@ -450,11 +472,11 @@ export class Partitions implements TopicListener {
     if (now >= this.#compareAtMs) this.#poll()
     const steadyMs = now - this.#viewSinceMs
     const { isComplete, present } = this.introductions
-    const mustWait = this.#priority.mustOthersWait(present, now)
+    this.mustWait = this.#priority.mustOthersWait(present, now)
     if (this.#deps.mayOpen() && (isComplete || this.#hasOpened)) {
       const urgent = lastCopiesFor(this.local.id, present, partition => this.wanted(partition))
       if (urgent.length > 0) this.#open(urgent)
-      else if ((steadyMs >= OPEN_AFTER_MS || this.#joinsAlone()) && isComplete && !mustWait) this.#open(this.held)
+      else if ((steadyMs >= OPEN_AFTER_MS || this.#joinsAlone()) && isComplete && !this.mustWait) this.#open(this.held)
     }
     if (steadyMs >= (this.#isLeaving ? OPEN_AFTER_MS : SETTLE_MS) && !this.#hasDiskOfSuccessor()) {
       for (const partition of this.copies.keys()) {
@@ -497,7 +519,12 @@ export class Partitions implements TopicListener {
   #poll(): void {
     this.#announcements.forget(this.nowMs)
     const isUsing = this.#deps.place.holdsAll !== true || [...this.copies.values()].some(copy => !copy.isEmpty)
-    this.#hasNews ||= isUsing !== this.#isUsing
+    const progress = this.#priority.lastCopies.reduce(
+      (sum, each) => sum + (this.copies.get(each)?.replica.transferProgress ?? 0),
+      0,
+    )
+    this.#hasNews ||= isUsing !== this.#isUsing || progress > this.#lastCopiesProgress
+    this.#lastCopiesProgress = progress
     this.#isUsing = isUsing
   }
 
@@ -590,6 +617,7 @@ export class Partitions implements TopicListener {
       options: this.options,
       version: this.#version,
       isLeaving: this.#isLeaving,
+      isStarting: this.#isStarting,
       isServing: this.#isServing,
       isUsing: this.#isUsing,
       open,

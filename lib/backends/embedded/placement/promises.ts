@@ -52,6 +52,7 @@ export class Promises {
     if (to.length < this.#partitions.promisesNeeded(partition)) return
     // The copy is silent while it asks, so it does not ask in vain.
     if (!to.every(id => this.#partitions.opened(id, partition)?.isComplete === true)) return
+    if (!this.#partitions.mayRelyOnPlan(partition)) return
     this.#outbox?.flush()
     const closing = copy.ask(this.#partitions.rules.silent)
     const request: PromiseRequest = {

@@ -1,0 +1,181 @@
+import test, { type ExecutionContext } from 'ava'
+import sinon from 'sinon'
+import { Disk } from '../../../lib/backends/embedded/disk/disk.js'
+import { Partitions } from '../../../lib/backends/embedded/placement/partitions.js'
+import { TransferClient } from '../../../lib/replication/repair/transfer-client.js'
+import { Replica } from '../../../lib/replication/replica.js'
+import { SEED } from '../../helpers/seed.js'
+import { type Holder, named, SmallContainers } from '../../simulation/small-containers.js'
+
+const NOW = { graceMs: 0 }
+
+/** `old` has the only copy, which `new` has begun to fetch. */
+async function copying(holder: Holder, settings: Partial<SmallContainers> = {}): Promise<SmallContainers> {
+  const group = await Object.assign(new SmallContainers(holder, SEED), settings).begin(['old'])
+  // Timeouts do not count the pauses of their own process, which would blur the times.
+  group.sim.member('old').runtime.process.core = undefined
+  group.sim.start('new')
+  await group.until(() => group.sim.node('old').members.length > 0)
+  return group
+}
+
+/** Has a member's copies take several times as long. */
+function slowDown({ sim }: SmallContainers, name: string, ms: number): void {
+  for (const { host } of sim.members) sim.network.link(host.address, sim.host(name).address).clogMs = ms
+}
+
+const linesOf = ({ warnings }: SmallContainers, code: string): string[] => warnings.filter(line => line.includes(code))
+const secondsOf = (reports: ({ handOverMs: number } | undefined)[]): number =>
+  Math.round(Math.max(...reports.map(report => report!.handOverMs)) / 1_000)
+
+for (const holder of ['delta', 'backup', 'map'] as const) {
+  test(`${holder}: a drain continues while its last copy is fetched, and warns once`, async t => {
+    const group = await copying(holder)
+    const reports = await group.stopAll(['old'], NOW)
+    t.true(secondsOf(reports) > 10)
+    t.deepEqual([reports[0]!.undelivered, await group.lost(), linesOf(group, 'LONG_DRAIN').length], [0, 0, 1])
+    t.regex(linesOf(group, 'LONG_DRAIN')[0]!, /(sessions|map:items): \d+\).*terminationGracePeriodSeconds/)
+  })
+
+  test(`${holder}: an explicit timeout, a kill timeout and a signal each end a drain that still advances`, async t => {
+    t.is(secondsOf(await (await copying(holder)).stopAll(['old'], { ...NOW, handOverTimeoutMs: 7_000 })), 7)
+    const supervised = await copying(holder, { runtime: { supervisor: { killTimeoutMs: 8_400 } } })
+    t.is(secondsOf(await supervised.stopAll(['old'], { graceMs: 1_000 })), 7)
+    const [group, abort] = [await copying(holder), new AbortController()]
+    group.sim.sim.schedule(7_000, 'abort', '', () => abort.abort())
+    t.is(secondsOf(await group.stopAll(['old'], { ...NOW, signal: abort.signal })), 7)
+  })
+
+  test(`${holder}: a drain gives up 5 s after the fetching member has begun to hang`, async t => {
+    for (const [afterMs, least, most] of [
+      [0, 5, 5],
+      [8_000, 11, 13],
+    ] as const) {
+      const group = await copying(holder)
+      group.sim.sim.schedule(afterMs, 'hang', '', () => group.sim.pause('new'))
+      const seconds = secondsOf(await group.stopAll(['old'], NOW))
+      t.true(seconds >= least && seconds <= most, `${seconds} s`)
+    }
+  })
+
+  test(`${holder}: a drain does not continue with nothing to lose, or when all members stop`, async t => {
+    const group = await new SmallContainers(holder, SEED).begin(named('old', 3))
+    group.sim.start('new')
+    await group.sim.run(1_000)
+    t.true(secondsOf(await group.stopAll(['old1'], NOW)) <= 5)
+    t.true(secondsOf((await group.stopAll(['old2', 'old3', 'new'], NOW)).slice(0, 2)) <= 5)
+    t.deepEqual(linesOf(group, 'LONG_DRAIN'), [])
+  })
+}
+
+for (const holder of ['delta', 'map'] as const) {
+  test(`${holder}: a disk does not shorten the wait for a member with another folder`, async t => {
+    const group = await copying(holder, { folderOf: name => name })
+    t.true(secondsOf(await group.stopAll(['old'], NOW)) > 10)
+    t.is(await group.lost(), 0)
+  })
+
+  test(`${holder}: a drain does not continue for a member that shares its folder`, async t => {
+    const group = await copying(holder, { folderOf: () => 'host' })
+    t.true(secondsOf(await group.stopAll(['old'], NOW)) <= 5)
+    t.is(await group.lost(), 0)
+  })
+}
+
+test('a map waits for a new member that copies the sessions before it opens the map', async t => {
+  const group = await copying('delta', { folderOf: () => 'host' })
+  group.sim.node('old').map('prices').set('tea', 3)
+  const stopped = group.stop('old', NOW)
+  await group.until(() => group.sim.member('new').node !== undefined)
+  const prices = group.sim.node('new').map('prices')
+  await group.done(stopped)
+  t.is(prices.get('tea'), 3)
+})
+
+test.serial('the disk is written before the warning', async t => {
+  const group = await copying('delta', { folderOf: name => name })
+  const stored = sinon.spy(Disk.prototype, 'stored')
+  t.teardown(() => stored.restore())
+  void group.stop('old', NOW)
+  await group.until(() => linesOf(group, 'LONG_DRAIN').length > 0)
+  t.true(await Promise.race([stored.lastCall?.returnValue, 'not yet']))
+})
+
+test.serial('only a map that a ready member lacks gets the advice to open it', async t => {
+  const group = await copying('map')
+  group.sim.node('old').map('only-here').set('key', 1)
+  await group.sim.run(4_000)
+  await group.stopAll(['old'], { ...NOW, handOverTimeoutMs: 0 })
+  t.regex(
+    linesOf(group, 'MAP_LOST').join('\n'),
+    /map:items.*another member is ready\n.*map:only-here.*Open it on every server/,
+  )
+})
+
+test('backup: owners keep their copies until the new members have started', async t => {
+  const group = await new SmallContainers('backup', SEED).begin(['old'])
+  const { sessions } = group.sim.node('old')
+  const added = named('new', 3).map(name => group.sim.start(name))
+  const ids = [...sessions.ids()]
+  // One slow member keeps all three from finishing their start.
+  slowDown(group, 'new1', 300)
+  let hasAll = true
+  await group.until(() => added.some(({ node }) => node) || !(hasAll = ids.every(id => sessions.find(id))))
+  t.true(hasAll)
+  await group.until(() => group.ready.length === 4 && !ids.every(id => sessions.find(id)))
+})
+
+// With seed 2, only duplicates of finished transfers arrive for more than 5 s.
+for (const seed of new Set([SEED, 2])) {
+  test.serial(
+    `backup: a started member takes last copies that otherwise only a starting one has, seed ${seed}`,
+    async t => {
+      const group = await new SmallContainers('backup', seed).begin(named('old', 4))
+      // The new members get their copies, but their start then waits for 30 s.
+      const incomplete = sinon.stub(Partitions.prototype, 'incomplete').get(() => 1)
+      t.teardown(() => incomplete.restore())
+      const added = named('new', 3).map(name => group.sim.start(name))
+      await group.sim.run(15_000)
+      slowDown(group, 'old4', 100)
+      await group.stopAll(named('old', 3), NOW)
+      t.true(added.every(({ node }) => node === undefined))
+      await group.stopAll(named('new', 3))
+      t.is(await group.lost(), 0)
+    },
+  )
+}
+
+/** No transfer finishes from now on, but all seem to advance for this long. Returns when that ends. */
+function advanceInVain(t: ExecutionContext, { sim: { sim } }: SmallContainers, forMs: number): number {
+  const untilMs = sim.now + forMs
+  const progress = sinon.stub(Replica.prototype, 'transferProgress').get(() => Math.min(sim.now, untilMs))
+  for (const stub of [progress, sinon.stub(TransferClient.prototype, 'chunk')]) t.teardown(() => stub.restore())
+  return untilMs
+}
+
+for (const [forMs, least, most] of [
+  [0, 5, 5],
+  [12_000, 17, 18],
+  [Infinity, 600, 600],
+] as const) {
+  test.serial(`a drain ends after ${least} s if a copy advances for ${forMs} ms and never finishes`, async t => {
+    const group = await copying('backup')
+    advanceInVain(t, group, forMs)
+    await group.sim.run(forMs === 0 ? 2_000 : 0)
+    const seconds = secondsOf(await group.stopAll(['old'], NOW))
+    t.true(seconds >= least && seconds <= most, `${seconds} s`)
+  })
+}
+
+test.serial('backup: other transfers wait while last copies advance, and for 5 s more', async t => {
+  const group = await new SmallContainers('backup', SEED).begin(named('old', 4))
+  const { sim } = group
+  const untilMs = advanceInVain(t, group, 40_000)
+  for (const name of named('old', 3)) void group.stop(name, { graceMs: 60_000 })
+  await sim.run(500)
+  const added = sim.start('new')
+  await group.until(() => named('item ', 100).some(id => sim.node('old1').holders(id).includes('new')))
+  const afterMs = sim.sim.now - untilMs
+  t.true(afterMs >= 5_000 && afterMs < 7_500, `${afterMs} ms`)
+  t.true(added.node === undefined, 'its start does not count as stuck')
+})
