@@ -327,6 +327,8 @@ export class ChannelCoordinator {
     this.#state = 'stopping'
     this.#stopTimers()
     await sleep(this.#clock, GOODBYE_MS)
+    // Once more, on the connections that the others have opened. A reset can discard what a busy member has not read yet.
+    this.#transport.goodbye([], this.#local.id, this.isExcused)
     this.#close()
   }
 

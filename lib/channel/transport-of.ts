@@ -56,8 +56,7 @@ export function transportOf(
     goodbye(members, id, excused) {
       const frame = { kind: 'goodbye', member: id, ...(excused && { excused }) } as const
       for (const member of members) sender.sendControl(member.id, frame)
-      // This also reaches a member to which this one has no open connection.
-      receiver.tellAll(frame)
+      receiver.tellOthers(members, frame)
     },
     echo: (member, timeoutMs, settled) => sender.echo(member.id, timeoutMs, settled),
     probe(member, timeoutMs, settled) {

@@ -123,9 +123,11 @@ export class ChannelReceiver {
     for (const connection of this.#connections) connection.destroy()
   }
 
-  /** Sends a frame back over the control connections that others have opened. */
-  tellAll(frame: Frame): void {
-    for (const connection of this.#connections) if (connection.purpose === 'control') connection.send(frame)
+  /** Writes a frame back on the control connections of all callers but these. */
+  tellOthers(except: readonly Member[], frame: Frame): void {
+    const ids = new Set(except.map(({ id }) => id))
+    for (const connection of this.#connections)
+      if (connection.purpose === 'control' && !ids.has(connection.member?.id ?? '')) connection.send(frame)
   }
 
   disconnect(id: MemberId): void {

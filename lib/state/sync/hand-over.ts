@@ -56,11 +56,7 @@ export class HandOver {
     outbox.flush()
     // Later writes of other members need not wait for this one.
     const target = table.seen.clone()
-    // A successor may have opened the table a moment ago, and its first message can be slower than the news that it is ready.
-    const doubted = table.size > 0 && [...peers.hosts.keys()].every(isLeaving) ? peers.doubtLacking() : []
     const isDone = (): boolean => {
-      for (const id of doubted)
-        if (!peers.hosts.has(id) && (peers.isSilent(id) || isLeaving(id))) peers.closed(id, false)
       const isHeld = [...peers.hosts.keys()].every(isLeaving) || this.#held().covers(target)
       const isBeingCopied = [...peers.hosts].some(([id, peer]) => !isLeaving(id) && isDonatingTo(peer))
       if (isStored() !== false && isHeld && !isBeingCopied && peers.areAllKnown && this.#behind().length === 0)

@@ -75,13 +75,6 @@ export class Peers {
     return this.#lacking.has(id)
   }
 
-  /** Forgets which members lack the table, so that they are asked again. Returns them. */
-  doubtLacking(): MemberId[] {
-    const ids = [...this.#lacking]
-    this.#lacking.clear()
-    return ids
-  }
-
   isSilent(id: MemberId): boolean {
     return (this.#deps.link.topic.silentMs?.(id) ?? 0) > 0
   }
