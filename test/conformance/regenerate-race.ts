@@ -653,9 +653,13 @@ export function regenerateRaces(test: Register, setUp: SetUp): void {
 
       // Tribes merges nothing, so the members keep different sessions there.
       if (setUp.kind !== 'tomcat') {
-        checkBothForms('two members that change the id for one user at once give it the same id', async (t, shop) => {
+        checkBothForms('two members that change the id for one user at once keep both logged in', async (t, shop) => {
           t.deepEqual(await atOnce(shop, '/fill', ['/confirm', '/confirm']), ['ann (confirmed)', 'ann (confirmed)'])
-          t.is((await shop.group.settled(shop.group.web[2].users.listSessions('ann'))).sessions.length, 1)
+          // Without a list, both give it the same id.
+          t.is(
+            (await shop.group.settled(shop.group.web[2].users.listSessions('ann'))).sessions.length,
+            shop.keep ? 2 : 1,
+          )
           const users = await atOnce(shop, '/confirm', ['/rename', '/rename'])
           t.deepEqual(users, ['ann (confirmed)', 'ann (confirmed)'])
         })

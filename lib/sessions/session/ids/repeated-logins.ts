@@ -1,5 +1,5 @@
 import type { Session } from '../session.js'
-import { type AnnouncedLogin, digestOf, type HistoryTable, IN_FLIGHT_MS } from './history-table.js'
+import { digestOf, type HistoryTable, IN_FLIGHT_MS } from './history-table.js'
 import type { Notices } from './notices.js'
 
 const LOGINS_MAX = 8
@@ -12,6 +12,9 @@ interface History {
   readonly table: HistoryTable
   readonly notices: Pick<Notices, 'tell' | 'sendWithin'>
 }
+
+/** A login that has begun a new session in place of a stored one. */
+export type AnnouncedLogin = NonNullable<ReturnType<HistoryTable['edit']>['newSessions']>[number]
 
 /** Applies the fact `loggedInAnew`. `formerId`: a digest. */
 export function noteLogin(table: HistoryTable, formerId: string, login: Omit<AnnouncedLogin, 'heardMs'>): void {
