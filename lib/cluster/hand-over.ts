@@ -63,7 +63,7 @@ export function fetchProgressOf({ backend, replicated }: SessionLayer, shared: S
 export class MemberHandOver {
   readonly #deps: HandOverDeps
   readonly #signal: AbortSignal
-  /** Whether a member was starting at some time. It opens its maps only when it has the sessions. */
+  /** Whether all servers of the application that stay were starting at some time. They open their maps only when they have the sessions. */
   #hasSuccessor = false
   /** As of the last attempt. */
   #missing: readonly Missing[] = []
@@ -124,12 +124,15 @@ export class MemberHandOver {
   }
 
   async #attempt(timeoutMs: number): Promise<Reports> {
-    const { layer, shared, endsSessions } = this.#deps
+    const { channel, layer, shared, endsSessions, isLeaving } = this.#deps
     const parts = shared.replicated.map(entriesOf)
-    this.#hasSuccessor ||= !this.#staying.every(this.#isReady)
+    const servers = channel.hosts.filter(({ id, isSessionServer }) => isSessionServer !== true && !isLeaving(id))
+    this.#hasSuccessor ||= servers.length > 0 && !servers.some(({ id }) => this.#isReady(id))
+    // The first message of a successor's map can be slower than the news that it is ready.
+    for (const { id } of this.#hasSuccessor ? servers : []) for (const part of parts) part.shared.peers.doubt(id)
     const [sessions, ...maps] = await Promise.all([
-      layer.backend.handOver(timeoutMs, this.#signal),
       // Node 20 warns of more than ten listeners on one signal.
+      layer.backend.handOver(timeoutMs, AbortSignal.any([this.#signal])),
       ...parts.map(part => part.handOver(timeoutMs, AbortSignal.any([this.#signal]))),
     ])
     const isOnDisk = this.#isOnDisk

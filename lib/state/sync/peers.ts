@@ -75,6 +75,11 @@ export class Peers {
     return this.#lacking.has(id)
   }
 
+  /** Forgets that a member lacks the table, so that it is asked again. */
+  doubt(id: MemberId): void {
+    this.#lacking.delete(id)
+  }
+
   isSilent(id: MemberId): boolean {
     return (this.#deps.link.topic.silentMs?.(id) ?? 0) > 0
   }

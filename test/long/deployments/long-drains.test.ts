@@ -92,6 +92,14 @@ test('a map waits for a new member that copies the sessions before it opens the 
   t.is(prices.get('tea'), 3)
 })
 
+test('a map that the other servers do not open prolongs no drain while a further one starts', async t => {
+  const group = await new SmallContainers('delta', SEED).begin(named('old', 2))
+  group.sim.node('old1').map('only-here').set('key', 1)
+  group.sim.start('new')
+  await group.stopAll(['old1'], { graceMs: 1_000 })
+  t.deepEqual(linesOf(group, 'LONG_DRAIN'), [])
+})
+
 test.serial('the disk is written before the warning', async t => {
   const group = await copying('delta', { folderOf: name => name })
   const stored = sinon.spy(Disk.prototype, 'stored')
@@ -170,11 +178,15 @@ for (const [forMs, least, most] of [
 test.serial('backup: other transfers wait while last copies advance, and for 5 s more', async t => {
   const group = await new SmallContainers('backup', SEED).begin(named('old', 4))
   const { sim } = group
+  const kept = named('item ', 100).filter(id => sim.node('old1').holders(id).includes('old4'))
+  const last = named('item ', 100).filter(id => !kept.includes(id))
+  const isAtNew = (id: string): boolean => sim.node('old1').holders(id).includes('new')
   const untilMs = advanceInVain(t, group, 40_000)
   for (const name of named('old', 3)) void group.stop(name, { graceMs: 60_000 })
   await sim.run(500)
   const added = sim.start('new')
-  await group.until(() => named('item ', 100).some(id => sim.node('old1').holders(id).includes('new')))
+  await sim.runUntil(() => last.every(isAtNew), { within: 5_000, what: 'the starting member takes last copies' })
+  await group.until(() => kept.some(isAtNew))
   const afterMs = sim.sim.now - untilMs
   t.true(afterMs >= 5_000 && afterMs < 7_500, `${afterMs} ms`)
   t.true(added.node === undefined, 'its start does not count as stuck')

@@ -476,7 +476,12 @@ export class Partitions implements TopicListener {
     if (this.#deps.mayOpen() && (isComplete || this.#hasOpened)) {
       const urgent = lastCopiesFor(this.local.id, present, partition => this.wanted(partition))
       if (urgent.length > 0) this.#open(urgent)
-      else if ((steadyMs >= OPEN_AFTER_MS || this.#joinsAlone()) && isComplete && !this.mustWait) this.#open(this.held)
+      else if ((steadyMs >= OPEN_AFTER_MS || this.#joinsAlone()) && isComplete) {
+        // A starting member has nothing else to do, and may get its last copies sooner than a busy one.
+        const first = this.#isStarting ? this.held.filter(each => this.#priority.lastCopies.includes(each)) : []
+        if (!this.mustWait) this.#open(this.held)
+        else if (first.length > 0) this.#open(first)
+      }
     }
     if (steadyMs >= (this.#isLeaving ? OPEN_AFTER_MS : SETTLE_MS) && !this.#hasDiskOfSuccessor()) {
       for (const partition of this.copies.keys()) {
