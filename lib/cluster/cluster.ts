@@ -344,7 +344,8 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
    * 3. The member waits until the other members have all its sessions and map entries. If it has the last copy, it also
    *    waits for a member that is joining, and under PM2 or `node:cluster` for one to appear. Then it leaves.
    *
-   * Each step has a timeout. The third continues beyond it while other members are fetching last copies. Call `drain` from your own signal listener, as in the example, or use {@link drainOnSignal}.
+   * Each step has a timeout. The third continues beyond it while other members are fetching last copies.
+   * Call `drain` from your own signal listener, as in the example, or use {@link drainOnSignal}.
    *
    * Further calls return the result of the first one. Calling `leave` in the meantime ends the waiting.
    *

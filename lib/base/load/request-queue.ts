@@ -147,7 +147,7 @@ export class RequestQueue {
     })
   }
 
-  /** As {@link enter}, for a store's call. A request's calls of one tick continue in one tick, because libraries such as DataLoader batch by it. */
+  /** As {@link enter}, for a store's call. A request's calls of one tick continue in one tick, because DataLoader batches by it. */
   enterTogether(name: Lane, request?: IncomingMessage, tick: Tick | undefined = this.#tick): Promise<void> | undefined {
     const caller = this.#context.getStore()
     if (tick?.waits?.has(caller)) return tick.waits.get(caller)

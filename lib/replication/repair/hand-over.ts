@@ -66,7 +66,7 @@ export class HandOver {
     }
   }
 
-  /** As {@link start}, for a caller that waits in its own way. The result reports on what is here now, and on later writes of this member. @internal */
+  /** As {@link start}, without a wait. The result reports on what is here now, and on later writes of this member. @internal */
   mark(isLeaving: IsLeaving): () => HandOverReport {
     const target = this.#copy.seen.digest()
     return () => {

@@ -8,6 +8,7 @@ import { SEED } from '../../helpers/seed.js'
 import { type Holder, named, SmallContainers } from '../../simulation/small-containers.js'
 
 const NOW = { graceMs: 0 }
+const DAY = { windowMs: 86_400_000 }
 
 /** `old` has the only copy, which `new` has begun to fetch. */
 async function copying(holder: Holder, settings: Partial<SmallContainers> = {}): Promise<SmallContainers> {
@@ -82,14 +83,16 @@ for (const holder of ['delta', 'map'] as const) {
   })
 }
 
-test('a map waits for a new member that copies the sessions before it opens the map', async t => {
+test('a map and counters wait for a new member that copies the sessions before it opens them', async t => {
   const group = await copying('delta', { folderOf: () => 'host' })
   group.sim.node('old').map('prices').set('tea', 3)
+  group.sim.node('old').counters('hits').add('ann', 2, DAY)
   const stopped = group.stop('old', NOW)
   await group.until(() => group.sim.member('new').node !== undefined)
   const prices = group.sim.node('new').map('prices')
+  const hits = group.sim.node('new').counters('hits')
   await group.done(stopped)
-  t.is(prices.get('tea'), 3)
+  t.deepEqual([prices.get('tea'), hits.get('ann', DAY).count], [3, 2])
 })
 
 test('a map that the other servers do not open prolongs no drain while a further one starts', async t => {

@@ -1,5 +1,8 @@
 import test from 'ava'
+import sinon from 'sinon'
 import { AdminService } from '../../../lib/admin/index.js'
+import { Lane } from '../../../lib/channel/transport/lane.js'
+import { encodeFrame } from '../../../lib/channel/wire/codec.js'
 import { settled } from '../../simulation/counters.js'
 import { answers } from '../../simulation/placement/outages.js'
 import { Rollout, TOPOLOGIES } from '../../simulation/rollout.js'
@@ -131,13 +134,22 @@ test('a newcomer hears the goodbye of a member that has not dialled it yet', asy
   )
 })
 
-test('a member that is busy while another one drains hears its goodbye', async t => {
+test.serial('a member that is busy while another one drains hears its goodbye', async t => {
+  const wait = sinon.spy(Lane.prototype, 'wait')
+  t.teardown(() => wait.restore())
   for (let busyMs = 0; busyMs <= 2_000; busyMs += 50) {
     const group = new Rollout('delta')
     const { sim } = group
     await group.withUsers('old', 'old2')
     sim.pause('old2')
     await settled(sim, sim.node('old').drain({ graceMs: busyMs, handOverTimeoutMs: 0 }))
+    const goodbye = Buffer.from(
+      encodeFrame({ kind: 'goodbye', member: sim.node('old').channel.local.id, excused: true }),
+    )
+    t.false(
+      wait.args.some(([{ frame }]) => goodbye.equals(frame)),
+      'it is not held back for another connection',
+    )
     sim.crash('old')
     await sim.run(100)
     sim.resume('old2')
