@@ -272,7 +272,8 @@ export class RequestQueue {
     const isWaitLong = this.waitMs >= OVERLOADED.waitMs
     if (isWaitLong) this.#longWaitAtMs = nowMs
     if (turnMs >= BUSY_TURN_MS) this.#busyAtMs = nowMs
-    if (isWaitLong) this.engage()
+    // In a light overload the backlog comes and goes, and the messages must still be read first.
+    if (isWaitLong || (served > 0 && turnMs >= LONG_TURN_MS / 2)) this.engage()
     // Results that arrive together have all continued before the first page renders, so only the next such turn can be split.
     else if (turnMs >= LONG_TURN_MS && !this.engage(Math.min(turnMs, RECENT_MS))) this.#deps.prevented()
     this.#turn = undefined
