@@ -19,6 +19,7 @@ const FOLDERS = [
   'replication/messages',
   'replication/copy',
   'replication/invalidation',
+  'replication/image',
   'replication/repair',
   'replication',
   'state/deploy',

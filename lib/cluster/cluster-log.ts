@@ -35,7 +35,7 @@ export class ClusterLog {
   /** Whether a member can hold copies of this one's data. */
   #holdsCopies: (member: Member) => boolean = () => true
   /** The state transfers that overlap, as those of partitions do, make one pair of records. */
-  #transfers: { readonly sinceMs: number; running: number; finished: number } | undefined
+  #transfers: { readonly sinceMs: number; running: number; finished: number; reason?: string } | undefined
 
   constructor(clock: Clock, channel: Channel, group: string, log: Log | undefined) {
     this.#group = group
@@ -80,19 +80,26 @@ export class ClusterLog {
     source.emit(code, this.#sentence(text), text, { ...this.#identity, ...fields })
   }
 
-  readonly transferred: TransferListener = (phase, peer) => {
+  readonly transferred: TransferListener = (phase, peer, reason) => {
     const nowMs = this.#clock.monotonic()
     if (this.#transfers === undefined)
       this.record('TRIBELINE_TRANSFER_STARTED', `begins a state transfer from ${peer}`, { peer })
     const transfers = (this.#transfers ??= { sinceMs: nowMs, running: 0, finished: 0 })
     transfers.running += phase === 'started' ? 1 : -1
     if (phase === 'finished') transfers.finished++
+    if (reason !== undefined) transfers.reason = reason
     if (phase === 'failed')
       this.record('TRIBELINE_TRANSFER_FAILED', `could not finish a state transfer from ${peer}`, { peer })
     if (transfers.running > 0) return
     this.#transfers = undefined
     const fields = { transfers: transfers.finished, durationMs: Math.round(nowMs - transfers.sinceMs) }
-    if (transfers.finished > 0) this.record('TRIBELINE_TRANSFER_FINISHED', 'has finished a state transfer', fields)
+    if (transfers.finished === 0) return
+    const method = transfers.reason === undefined ? 'image' : 'records'
+    const how =
+      method === 'image'
+        ? "loaded an image of the donor's tables"
+        : `copied record by record, because ${transfers.reason}`
+    this.record('TRIBELINE_TRANSFER_FINISHED', `has finished a state transfer. It has ${how}`, { ...fields, method })
   }
 
   /** Call when the last owner of some partitions has died. */

@@ -8,6 +8,7 @@ import { faultInterceptor } from '../../lib/testing/fault-interceptor.js'
 import type { Launch } from '../../lib/testing/sim-cluster.js'
 import type { SecretRotation } from './secret-rotation.js'
 import type { NodeSetup, NodeStack, SimNode } from './sim-node.js'
+import { useImages } from './sim-node.js'
 
 /**
  * The whole production stack below the session manager: channel, membership, transport, codec, replica. `secrets`: restarted
@@ -67,6 +68,7 @@ class ChannelNode implements SimNode {
         },
       },
     )
+    useImages(this, setup)
   }
 
   get id(): MemberId {

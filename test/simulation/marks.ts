@@ -35,6 +35,7 @@ const COUNTED: { readonly [name in keyof ReplicaStats]?: string } = {
 const RARE = new Set(['delta stamped too far ahead', 'dot without room for its range', 'fetch refused at its limit'])
 const EVERYWHERE = [
   ...Object.values(COUNTED).filter(mark => !RARE.has(mark)),
+  'image loaded',
   'receipt met',
   'receipt short',
   'receipt unknown',

@@ -9,6 +9,7 @@ import type { SimNetwork } from '../../lib/testing/sim-network.js'
 import type { Simulator } from '../../lib/testing/simulator.js'
 import { receiveLent } from '../helpers/lent.js'
 import type { NodeSetup, NodeStack, SimNode } from './sim-node.js'
+import { useImages } from './sim-node.js'
 
 /** So many heartbeats missed are an absence. */
 const SILENT_BEATS = 4
@@ -72,6 +73,7 @@ class ReplicaNode implements SimNode {
       setup.replica,
       { changed: change => setup.changed(this, change) },
     )
+    useImages(this, setup)
     this.#every(setup.replica.tickMs ?? 100, () => this.replica.tick())
     this.#every(setup.pace.heartbeatMs, () => this.#heartbeat())
   }
@@ -158,7 +160,9 @@ class ReplicaNode implements SimNode {
       .filter(({ id }) => to === 'all' || to.includes(id))
     const receipt = settled === undefined ? undefined : this.#receipt(targets, ack, options, settled)
     // Records of a transfer are packed as they are written, so that is to be now; deltas are read where they lie.
-    const written = message.kind === 'reconcileChunk' || message.kind === 'delta' ? encodeMessage(message) : undefined
+    const written = ['reconcileChunk', 'imagePiece', 'delta'].includes(message.kind)
+      ? encodeMessage(message)
+      : undefined
     for (const member of targets) {
       if (random.chance(messages.fullQueue)) {
         mark('message dropped by a full queue')

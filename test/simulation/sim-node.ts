@@ -1,4 +1,5 @@
 import type { MemberId } from '../../lib/channel/membership/member.js'
+import { derivedTables } from '../../lib/replication/image/copy-image.js'
 import type { ReplicaOptionsInput } from '../../lib/replication/model/options.js'
 import type { RecordChange } from '../../lib/replication/model/record-store.js'
 import type { Replica } from '../../lib/replication/replica.js'
@@ -30,6 +31,23 @@ export interface NodeSetup {
   readonly random: SimRandom
   /** Virtual time. */
   readonly now: () => number
+}
+
+/** Lets three of four nodes use images. The checkers hear of the loaded records as if they had arrived one by one. */
+export function useImages(node: SimNode, { changed, mark }: NodeSetup): void {
+  const { replica, id } = node
+  if (Number.parseInt(id.slice(-1), 16) % 4 === 0) return
+  const loaded = (): void => {
+    mark('image loaded')
+    for (const key of replica.keys())
+      changed(node, { kind: 'created', key, cause: 'remote', names: [...replica.attributes(key)!.keys()] })
+  }
+  derivedTables.set(replica, {
+    release: '',
+    bytesMax: Infinity,
+    obstacle: () => undefined,
+    image: image => image.whenAccepted(loaded),
+  })
 }
 
 /** Faults between topic and network. */

@@ -16,6 +16,7 @@ import type { Freshness } from '../../replication/repair/stall-fence.js'
 import type { ReplicaScope, ScopeStats } from '../../replication/replica-scope.js'
 import { untilFlushed } from '../../replication/until-flushed.js'
 import { AbsentIds } from '../../sessions/contract/absent-ids.js'
+import { ignoringArrivals } from '../../sessions/contract/change-listeners.js'
 import type { CompositeStore } from '../../sessions/contract/composite-store.js'
 import { isOfPartition } from '../../sessions/contract/partition-mark.js'
 import type { BackendContext, SessionBackend, SessionState } from '../../sessions/contract/session-backend.js'
@@ -121,12 +122,14 @@ export class EmbeddedBackend implements SessionBackend {
       copies: () => this.#servingCopies().map(({ freshness }) => freshness),
       paused: () => this.#partitioned?.paused(),
     })
-    replicated.onChange(({ kind, key, reason, before }) => {
-      const id = kind !== 'removed' || reason === 'moved' || this.hasAllLocally ? undefined : idIn(before)
-      if (id === undefined) return
-      this.#absent.add(id)
-      if (reason === 'invalidated' && this.topology.storeOf(key) === undefined) this.#partitioned?.invalidated(id)
-    })
+    replicated.onChange(
+      ignoringArrivals(({ kind, key, reason, before }) => {
+        const id = kind !== 'removed' || reason === 'moved' || this.hasAllLocally ? undefined : idIn(before)
+        if (id === undefined) return
+        this.#absent.add(id)
+        if (reason === 'invalidated' && this.topology.storeOf(key) === undefined) this.#partitioned?.invalidated(id)
+      }),
+    )
     if (options === undefined) this.#watchForPartitions()
     else this.#open(options)
     this.ready = this.#join()

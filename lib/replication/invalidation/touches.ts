@@ -105,14 +105,15 @@ export class Touches {
     return { key, access: record.access, ageMs }
   }
 
-  received(entries: readonly TouchEntry[]): void {
+  /** `waitedMs`: how long ago the message arrived. */
+  received(entries: readonly TouchEntry[], waitedMs = 0): void {
     const copy = this.#copy
     for (const { key, access, ageMs } of entries) {
       if (copy.isAhead(access)) {
         copy.counters.rejectedAhead++
         continue
       }
-      if (this.#use(key, access, ageMs)) copy.clock.observe(access)
+      if (this.#use(key, access, ageMs + waitedMs)) copy.clock.observe(access)
     }
   }
 }

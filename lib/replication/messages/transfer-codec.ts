@@ -10,6 +10,7 @@ import { encodeFields, keyFields, readKey, readTombstone, tombstoneFields } from
 import type { BucketPart, ReplicationMessage } from './messages.js'
 
 type ChunkMessage = Extract<ReplicationMessage, { kind: 'reconcileChunk' }>
+type PieceMessage = Extract<ReplicationMessage, { kind: 'imagePiece' }>
 
 /**
  * Encodes one message of a state transfer. Large records become pieces of their own without a copy. With small records it is 1.3
@@ -47,6 +48,15 @@ export function encodeChunk({ parts, ...chunk }: Omit<ChunkMessage, 'kind'>, kin
   bytes.set(last, at)
   pieces.push(from === 0 ? bytes : bytes.subarray(from))
   return pieces
+}
+
+/** Encodes a piece of an image, without a copy of its bytes. */
+export function encodeImagePiece({ id, number, offset, bytes }: PieceMessage, kind: number): Uint8Array[] {
+  const head = encodeFields({ kind, id, round: number, offset })
+  if (bytes.length === 0) return [head]
+  const prefix = Buffer.allocUnsafe(2 + varintBytes(bytes.length))
+  writeVarint(prefix, writeVarint(prefix, 0, (40 << 3) | 2), bytes.length)
+  return [Buffer.concat([head, prefix]), bytes]
 }
 
 /** The fields of a part except its records. */

@@ -1,6 +1,6 @@
 import { LRUCache } from 'lru-cache'
 import type { PackedRecord } from './packed-record.js'
-import { RecordArena } from './record-arena.js'
+import { type ArenaImage, RecordArena } from './record-arena.js'
 import type { RecordBlock } from './record-block.js'
 import { packedAttributes } from './record-reader.js'
 
@@ -95,6 +95,12 @@ export class TableMemory implements RecordMemory {
     this.diskBytes += Math.max(record.length, READ_BYTES_MIN)
     this.#lastPassivated = { slot, record }
     return record
+  }
+
+  /** @internal */
+  image(image: ArenaImage): void {
+    this.arena.image(image)
+    if (image.isLoading) this.#read.clear()
   }
 
   free(slot: number): void {

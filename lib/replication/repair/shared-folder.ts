@@ -96,7 +96,12 @@ export class SharedFolder {
   /** Whether the start must wait. A member of the folder that has started has its records, and has awaited the other disks. */
   get delaysStart(): boolean {
     if (this.#copy.ready || this.#access?.().isPending !== true || this.#copy.now() >= this.#untilMs) return false
-    return !this.#peers.ready().some(peer => this.has(peer) && peer.folder?.hasStarted)
+    return !this.hasStartedPeer
+  }
+
+  /** @internal */
+  get hasStartedPeer(): boolean {
+    return this.#peers.ready().some(peer => this.has(peer) && peer.folder?.hasStarted)
   }
 
   /** Whether the holder has ended, and no process has read the folder since. It may have writes that no running member has. */

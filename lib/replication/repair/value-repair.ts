@@ -2,7 +2,6 @@ import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peer, Peers } from '../copy/peers.js'
 import { AWAITED_MS } from './awaited-disks.js'
-import type { TransferClient } from './transfer-client.js'
 
 /**
  * Gets values back that a disk has lost. The seen-set does not show that they are missing, so this member compares its records
@@ -11,12 +10,12 @@ import type { TransferClient } from './transfer-client.js'
 export class ValueRepair {
   readonly #copy: LocalCopy
   readonly #peers: Peers
-  readonly #transfers: TransferClient
+  readonly #transfers: { readonly running: boolean; start(donor: MemberId): void }
   readonly #compared = new Set<MemberId>()
   #donor: MemberId | undefined
   #untilMs = -Infinity
 
-  constructor(copy: LocalCopy, peers: Peers, transfers: TransferClient) {
+  constructor(copy: LocalCopy, peers: Peers, transfers: { readonly running: boolean; start(donor: MemberId): void }) {
     this.#copy = copy
     this.#peers = peers
     this.#transfers = transfers

@@ -35,6 +35,11 @@ export class CompositeStore implements ReplicatedStore {
     this.#partitioned = undefined
   }
 
+  /** @internal */
+  get isAttached(): boolean {
+    return this.#partitioned !== undefined
+  }
+
   get ready(): boolean {
     return this.#replicated.ready && this.#partitioned?.ready !== false
   }

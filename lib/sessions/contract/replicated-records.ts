@@ -5,6 +5,7 @@ import type { RpcChannel, RpcHandler } from '../../channel/rpc/rpc-channel.js'
 import type { Topic, TopicListener } from '../../channel/topic.js'
 import type { TransferListener } from '../../replication/copy/local-copy.js'
 import { SharedLimits } from '../../replication/copy/shared-limits.js'
+import { derivedTables } from '../../replication/image/copy-image.js'
 import { HybridClock } from '../../replication/model/hybrid-clock.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from '../../replication/model/options.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
@@ -14,6 +15,7 @@ import type { MemberStorage } from '../../replication/record-persistence.js'
 import type { ObjectBudget } from '../../replication/records/table-memory.js'
 import { ReplicaScope } from '../../replication/replica-scope.js'
 import { type StoredReceipt, StoredWrites } from '../../replication/stored-writes.js'
+import { ChangeListeners } from './change-listeners.js'
 import { CompositeStore } from './composite-store.js'
 
 const SESSIONS_TOPIC = '~sessions'
@@ -53,7 +55,7 @@ export class ReplicatedRecords {
   readonly isStoredByHolder: StoredWrites['isStoredByHolder'] | undefined
   /** Undefined without a disk. @internal */
   readonly storedWrites: StoredWrites | undefined
-  readonly #listeners = new Set<(change: RecordChange) => void>()
+  readonly #listeners = new ChangeListeners()
 
   constructor(deps: ReplicatedRecordsDeps) {
     const { clock, random, channel, replication, outbox, storage, isLeaving, onTransfer, signOnOf } = deps
@@ -81,13 +83,24 @@ export class ReplicatedRecords {
     this.store = new CompositeStore(replica, signOnOf)
   }
 
-  /** Adds a listener for every change of `store`. Returns a function that removes it. */
-  readonly onChange = (listener: (change: RecordChange) => void): (() => void) => {
-    this.#listeners.add(listener)
-    return () => this.#listeners.delete(listener)
+  /** Lets the replica send and take images; see `DerivedTables`. @internal */
+  useImages(release: string, bytesMax: number): void {
+    const listeners = this.#listeners
+    derivedTables.set(this.scope.replica, {
+      release,
+      bytesMax,
+      image: image => listeners.image(image),
+      obstacle: role => {
+        // The indexes then also have the records of the second store.
+        if (this.store.isAttached) return 'partitions'
+        if (listeners.lacksTables) return 'stopping'
+        return role === 'receiver' && listeners.needEach ? 'listener' : undefined
+      },
+    })
   }
 
-  readonly emit = (change: RecordChange): void => {
-    for (const listener of this.#listeners) listener(change)
-  }
+  /** Adds a listener for every change of `store`. Returns a function that removes it. */
+  readonly onChange = (listener: (change: RecordChange) => void): (() => void) => this.#listeners.add(listener)
+
+  readonly emit = (change: RecordChange): void => this.#listeners.emit(change)
 }

@@ -10,7 +10,9 @@ import type { SendReceipt } from '../../channel/topic.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
 import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
 import { MAX_INACTIVE, type RecordChange } from '../../replication/model/record-store.js'
+import type { TableImage } from '../../replication/records/table-image.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'
+import { withImage } from '../contract/change-listeners.js'
 import { PAGE_MAX, type SessionIndex, type StoredSignOns } from '../contract/session-index.js'
 import type { Ownership } from '../contract/topology.js'
 import type { AckLatency } from '../session/ack-latency.js'
@@ -372,7 +374,9 @@ export class Users {
   start(): void {
     if (this.#unsubscribe !== undefined) return
     this.#records.fill()
-    this.#unsubscribe = this.#deps.onChange(change => this.#changed(change))
+    this.#unsubscribe = this.#deps.onChange(
+      withImage(change => this.#changed(change), { image: image => this.#image(image) }),
+    )
   }
 
   /** Stops following changes and forgets all users. `Cluster.leave` calls it. @internal */
@@ -434,6 +438,19 @@ export class Users {
     const id = this.#deps.store.attribute(key, PUBLIC_ID)
     const session = id === undefined ? undefined : this.#deps.sessions.find(decodeText(id))
     return session?.key === key ? session : undefined
+  }
+
+  /** After an image, this member plans the same checks as after changes, because the donor may die before it has run its own. */
+  #image(image: TableImage): void {
+    const { sessions, linked, signOns, limited, revocations } = this.#records
+    this.#records.image(image)
+    image.whenAccepted(() => {
+      if (sessions.size > 0) namingUsers.add(this.#deps.sessions)
+      for (const signOn of linked.texts()) this.#enforcement.linked(signOn, 'remote')
+      for (const subject of signOns.texts()) for (const key of signOns.keys(subject)) this.#enforcement.signOn(key)
+      for (const index of [limited, revocations])
+        for (const principal of index.texts()) this.#enforcement.principal(principal, 'remote')
+    })
   }
 
   #changed(change: RecordChange): void {

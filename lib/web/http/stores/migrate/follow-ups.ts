@@ -1,6 +1,7 @@
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../../../base/collections/up-to.js'
 import type { RecordChange } from '../../../../replication/model/record-store.js'
+import { ignoringArrivals } from '../../../../sessions/contract/change-listeners.js'
 import { isAttribute } from '../../../../sessions/session/attribute-scope.js'
 import { ENDS_AT, idIn, PUBLIC_ID } from '../../../../sessions/session/session.js'
 import { clusterTimeOf } from '../../../../sessions/session/session-environment.js'
@@ -32,7 +33,9 @@ export class FollowUps {
 
   constructor(deps: FollowUpsDeps) {
     this.#deps = deps
-    deps.onChange(change => (change.kind === 'removed' ? this.#removed(change) : this.#changed(change)))
+    deps.onChange(
+      ignoringArrivals(change => (change.kind === 'removed' ? this.#removed(change) : this.#changed(change))),
+    )
     deps.sessions.on('idChanged', ({ id, previousId, cause }) => {
       if (cause === 'local' && this.#isOwn(deps.sessions.find(id)?.reserved(MIGRATED))) this.#delete(previousId)
     })

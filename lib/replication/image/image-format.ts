@@ -1,0 +1,45 @@
+import { crc32 } from 'node:zlib'
+import { ProtocolError } from '../../base/errors.js'
+
+/** Increase it when a table changes what it saves. Releases never exchange images, so it only tells apart the builds between them. */
+export const LAYOUT = 1
+
+/**
+ * An image is a stream of frames. The first byte of each names its section. The blocks of each arena are a section of their own,
+ * from `arenas` on. The first arena has the records.
+ */
+export const Section = { known: 0, start: 1, values: 2, array: 3, end: 4, arenas: 5 } as const
+
+/** Adds a frame to the checksum of an image. The records are left out, as in any state transfer, because they are most of the bytes. */
+export function checksumWith(checksum: number, section: number, bytes: Uint8Array): number {
+  return section === Section.arenas ? checksum : crc32(bytes, checksum)
+}
+
+/** The donor copies its indexes in one turn of the event loop. This size takes less than 100 ms. */
+export const INDEX_BYTES_MAX: number = 192 * 2 ** 20
+
+/** Why a member copies record by record. Each text follows "because" in a log record. */
+export const OBSTACLES = {
+  release: 'the donor has another release, or other options for expiry',
+  empty: 'the donor has no records',
+  stopping: 'the donor is shutting down',
+  size: 'the tables of the donor are too large for an image',
+  sparse: 'the tables of the donor are mostly unused',
+  writes: 'there were too many writes for an image',
+  memory: 'an image would exceed sessions.maxMemoryBytes',
+  partitions: 'the sessions are not fully replicated',
+  passivation: 'a disk passivates or removes idle sessions',
+  listener: 'sessions.isAnonymous or a listener, such as one for "created", must see each session',
+  records: 'this member has a copy already',
+  clock: 'the clock of the donor is ahead',
+  damaged: 'the image was damaged',
+  interrupted: 'several images were interrupted',
+} as const
+
+/** See {@link OBSTACLES}. */
+export type Obstacle = keyof typeof OBSTACLES
+
+/** @throws {ProtocolError} unless the condition holds */
+export function checkImage(isRight: boolean): asserts isRight {
+  if (!isRight) throw new ProtocolError('The image is damaged')
+}

@@ -1,0 +1,94 @@
+import { Buffer } from 'node:buffer'
+import type { MemberId } from '../../channel/membership/member.js'
+import type { LocalCopy } from '../copy/local-copy.js'
+import { decodeMessage, encodePieces } from '../messages/message-codec.js'
+import { keyOf, type ReplicationMessage } from '../messages/messages.js'
+import type { CopyImage } from './copy-image.js'
+import type { Obstacle } from './image-format.js'
+import { IncomingImage } from './incoming-image.js'
+
+/** Limits for the messages that wait. They are merged in one turn. */
+const HELD_MAX = { messages: 50_000, bytes: 32 * 2 ** 20 }
+/** Each image begins anew, while the other way continues where it was interrupted. */
+const INTERRUPTIONS_MAX = 4
+
+type Replay = (message: ReplicationMessage, from: MemberId, encoded: readonly Uint8Array[], ageMs: number) => void
+
+/** Keeps the copy of a new member empty while an image can still come, because an image replaces all tables. */
+export class ImageWait {
+  readonly #copy: LocalCopy
+  readonly #image: CopyImage
+  readonly #replay: Replay
+  readonly #held: { readonly bytes: Buffer; readonly from: MemberId; readonly atMs: number }[] = []
+  #heldBytes = 0
+  #interruptions = 0
+  /** The last image that was interrupted, until the next one begins to arrive. */
+  #incomplete: IncomingImage | undefined
+  #obstacle: Obstacle | undefined
+
+  constructor(copy: LocalCopy, image: CopyImage, replay: Replay) {
+    this.#copy = copy
+    this.#image = image
+    this.#replay = replay
+  }
+
+  get layout(): string {
+    return this.#image.layout
+  }
+
+  /** Why this member takes no image, if so. The wait ends as soon as there is a reason. */
+  check(): Obstacle | undefined {
+    if (this.#obstacle !== undefined) return this.#obstacle
+    const { ready, isEmpty, seen } = this.#copy
+    // A seen-set alone can prove that a record of the donor was removed.
+    const isNew = !ready && isEmpty && seen.digest().length === 0 && seen.closedBeforeMs === 0
+    const obstacle = this.#image.obstacle('receiver') ?? (isNew ? undefined : 'records')
+    if (obstacle !== undefined) this.end(obstacle)
+    return obstacle
+  }
+
+  /** Undefined if the wait has ended. */
+  next(): IncomingImage | undefined {
+    return this.check() === undefined ? new IncomingImage(this.#copy, this.#image) : undefined
+  }
+
+  /** Returns true if the message would change a record, and is kept until the wait ends. */
+  hold(message: ReplicationMessage, from: MemberId, encoded: readonly Uint8Array[] | undefined): boolean {
+    if (this.check() !== undefined || (keyOf(message) === undefined && message.kind !== 'touches')) return false
+    const bytes = Buffer.concat(encoded ?? encodePieces(message))
+    this.#held.push({ bytes, from, atMs: this.#copy.idleClock.now() })
+    this.#heldBytes += bytes.length
+    if (this.#held.length > HELD_MAX.messages || this.#heldBytes > HELD_MAX.bytes) this.end('writes')
+    return true
+  }
+
+  /** Call it when an image begins to arrive. There may be no memory for two. */
+  arriving(): void {
+    this.#incomplete = undefined
+  }
+
+  interrupted(image: IncomingImage): void {
+    if (image.received === 0 || this.#obstacle !== undefined) return
+    this.#incomplete = image
+    if (++this.#interruptions === INTERRUPTIONS_MAX) this.end('interrupted')
+  }
+
+  /** Call it if no donor is left. The records that have arrived may then be the last copies. */
+  salvage(): void {
+    if (this.#incomplete === undefined) return
+    this.#incomplete.salvage()
+    this.#incomplete = undefined
+    this.check()
+  }
+
+  /** Merges the messages that have waited. The first reason stays. */
+  end(obstacle: Obstacle): void {
+    const { idleClock, records } = this.#copy
+    this.#obstacle ??= obstacle
+    this.#incomplete = undefined
+    for (const { bytes, from, atMs } of this.#held.splice(0)) {
+      this.#replay(decodeMessage(bytes), from, [bytes], idleClock.now() - atMs)
+      records.pack()
+    }
+  }
+}
