@@ -122,6 +122,7 @@ export class OutgoingConnection {
         if (this.#connection === connection) this.#closed(end)
       },
     })
+    if (this.#purpose === 'bulk') connection.carryBulk()
     connection.attach(network.connect(this.#endpoint, timeoutMs, ignoringTlsAlert(connection.streamHandlers)))
     connection.write(encodeFrame(this.#context.hello(this.#purpose)))
     if (timeoutMs <= ATTEMPT_MS) return connection

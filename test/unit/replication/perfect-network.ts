@@ -1,4 +1,5 @@
 import { MEMBER_ID_RANDOM_BYTES, memberId } from '../../../lib/channel/membership/member.js'
+import type { TransferListener } from '../../../lib/replication/copy/local-copy.js'
 import { encodeMessage } from '../../../lib/replication/messages/message-codec.js'
 import type { ReplicationMessage } from '../../../lib/replication/messages/messages.js'
 import type { ReplicaOptionsInput } from '../../../lib/replication/model/options.js'
@@ -16,6 +17,16 @@ interface Member {
   readonly changes: RecordChange[]
 }
 
+interface MemberHooks {
+  /** Called before the member meets the others. */
+  readonly created?: (replica: Replica) => void
+  /** Replaces the list of changes. */
+  readonly changed?: (change: RecordChange) => void
+  readonly onTransfer?: TransferListener
+  /** When the monotonic clock of the member shows 0. */
+  readonly clockFromMs?: number
+}
+
 /** Replicas on a network without delay. It loses a message only if `filter` says so or a member is cut off. */
 export class PerfectNetwork {
   now: number = 0
@@ -29,7 +40,7 @@ export class PerfectNetwork {
   #queue: (() => void)[] = []
   #started = 0
 
-  add(options: ReplicaOptionsInput = {}, called?: string): Replica {
+  add(options: ReplicaOptionsInput = {}, called?: string, hooks: MemberHooks = {}): Replica {
     const random = new Uint8Array(MEMBER_ID_RANDOM_BYTES).fill(++this.#started)
     const id = memberId(START_MS + this.now, random)
     const name = called ?? id
@@ -46,13 +57,15 @@ export class PerfectNetwork {
             this.#queue.push(() => receiveLent(other.replica, raw, id))
           }
         },
-        monotonic: () => this.now,
+        ...(hooks.onTransfer && { onTransfer: hooks.onTransfer }),
+        monotonic: () => this.now - (hooks.clockFromMs ?? 0),
         clusterTime: () => START_MS + this.now + this.skewMs + (this.skewsMs.get(id) ?? 0),
         random: { uint32: () => 0 },
       },
       options,
-      { changed: change => changes.push(change) },
+      { changed: hooks.changed ?? (change => changes.push(change)) },
     )
+    hooks.created?.(replica)
     const member: Member = { id, name, replica, changes }
     this.members.push(member)
     this.#introduce(member)

@@ -1,0 +1,139 @@
+import test, { type ExecutionContext } from 'ava'
+import type { Cluster, ClusterOptions } from '../../../lib/index.js'
+import { collectionSizes } from '../../helpers/collection-sizes.js'
+import { seeds } from '../../helpers/seed.js'
+import { leave, settled } from '../../simulation/counters.js'
+import { ImageSite } from '../../simulation/image-site.js'
+
+const IMAGE = "loaded an image of the donor's tables"
+const GENERATIONS = 12
+/** Idle times differ by the delays of the network. */
+const DELAY_MS = 100
+/** An expiry waits for the granularity of accesses, a tenth of the idle limit at most, and then for its slack and its turn. */
+const EXPIRY_LATE_MS = 16_000
+
+/** Small pieces make a transfer long enough for many requests. A member with `isAnonymous` copies record by record. */
+function optionsOf(name: string): ClusterOptions {
+  const sessions = name.startsWith('records') ? { isAnonymous: () => false } : {}
+  return { sessions, replication: { chunkBytes: 400 } }
+}
+
+/** All that an application can ask a member, and the memory that counts towards its limit. */
+function stateOf({ sessions, users, replication: { replica } }: Cluster, site: ImageSite): object {
+  while (replica.packOne());
+  return {
+    records: replica.canonicalRecords(),
+    digest: replica.digest(),
+    buckets: JSON.stringify(replica.bucketHashes()),
+    bytes: replica.memory.bytes,
+    size: sessions.size,
+    sessions: [...site.ids].map(id => [id, sessions.find(id)?.key, sessions.find(id)?.principal]),
+    users: [...users.principals()].sort().map(name => [
+      name,
+      users
+        .sessions(name)
+        .map(({ id }) => id)
+        .sort(),
+    ]),
+    signOns: [...site.signOnIds].map(id => users.signedOn(id)),
+  }
+}
+
+/** Collects the events of a member from now on. Without their cause, because any member can issue an expiry. */
+function eventsOf({ sessions, users }: Cluster): string[] {
+  const events: string[] = []
+  const note = (name: string) => (event: object) => events.push(JSON.stringify({ ...event, name, cause: undefined }))
+  for (const name of ['created', 'changed', 'idChanged', 'destroyed'] as const) sessions.on(name, note(name))
+  users.on('ended', note('ended'))
+  return events
+}
+
+/** Runs until the members have merged the same deltas and forgotten the removed records, and no session is just at its idle limit. */
+async function calm({ sim }: ImageSite, members: readonly Cluster[]): Promise<void> {
+  const progressOf = ({ sessions, replication: { replica } }: Cluster): string =>
+    JSON.stringify([replica.digest(), [...sessions.ids()].filter(id => sessions.find(id)).length])
+  const remembered = ({ replication }: Cluster): number =>
+    replication.stats().expiredKept + replication.stats().tombstones
+  await sim.run(2_000)
+  for (const untilMs = sim.sim.now + 30_000; sim.sim.now < untilMs; await sim.run(50))
+    if (!members.some(remembered) && new Set(members.map(progressOf)).size === 1) return
+  throw new Error('The members do not agree')
+}
+
+/** No session expires before its idle limit is over, and none stays long after it. */
+function checkExpiry(t: ExecutionContext, site: ImageSite, { sessions }: Cluster): () => void {
+  const limits = [...sessions.ids()].map(id => sessions.find(id)!)
+  const dueMs = new Map(
+    limits
+      .filter(({ maxInactiveInterval }) => maxInactiveInterval > 0)
+      .map(({ id, key, maxInactiveInterval }) => [id, site.usedAtMs.get(key!)! + 1_000 * maxInactiveInterval]),
+  )
+  const early: string[] = []
+  sessions.on('destroyed', ({ id, reason }) => {
+    if (reason === 'expired' && site.sim.sim.now < (dueMs.get(id) ?? 0)) early.push(id)
+  })
+  return () => {
+    const late = [...dueMs].filter(([id, ms]) => site.sim.sim.now > ms + EXPIRY_LATE_MS && sessions.keyOf(id))
+    t.deepEqual({ early, late }, { early: [], late: [] })
+  }
+}
+
+for (const seed of seeds(8)) {
+  test(`a member that has loaded an image equals one that has copied records, in each generation: seed ${seed}`, async t => {
+    const site = new ImageSite(seed, optionsOf)
+    const { sim } = site
+    let [donor] = (await sim.started('image0')) as [Cluster]
+    await site.busy(donor, () => sim.run(3_000))
+    for (let generation = 1; generation <= GENERATIONS; generation++) {
+      const names = [`image${generation}`, `records${generation}`] as const
+      const [image, records] = (await site.busy(donor, () => sim.started(...names))) as [Cluster, Cluster]
+      t.is(site.transfers.get(names[0])![0], IMAGE)
+      t.regex(site.transfers.get(names[1])![0]!, /^copied record by record, because sessions.isAnonymous/)
+      await calm(site, [donor, image, records])
+      t.deepEqual(stateOf(image, site), stateOf(records, site))
+      const [one, other] = [image.replication.replica, records.replication.replica]
+      const idleMs = (key: string): number => sim.sim.now - (site.usedAtMs.get(key) ?? Number.NaN)
+      t.deepEqual(
+        [...one.keys()].filter(key => one.idleMs(key)! < Math.min(idleMs(key), other.idleMs(key)!) - DELAY_MS),
+        [],
+      )
+      const isLost = (id: string): boolean => records.sessions.isFormerId(id, 1_000) && !image.sessions.isFormerId(id)
+      t.deepEqual([...site.ids].filter(isLost), [])
+
+      const events = [eventsOf(image), eventsOf(records)] as const
+      await site.busy(donor, () => sim.run(500))
+      await calm(site, [donor, image, records])
+      t.true(events[0].length > 50)
+      t.deepEqual(events[0].sort(), events[1].sort())
+      t.deepEqual(stateOf(image, site), stateOf(records, site))
+      t.is(one.stats().divergences + one.stats().hashesWrong, 0)
+      await settled(sim, Promise.all([donor.leave(), records.leave()]))
+      for (const { name } of [donor, records]) sim.crash(name)
+      donor = image
+    }
+    const check = checkExpiry(t, site, donor)
+    for (let round = 0; round < 24; round++) await sim.run(5_000).then(check)
+    await leave(sim)
+  })
+}
+
+test('an image fills every table that records fill', async t => {
+  const site = new ImageSite(1, optionsOf)
+  const [donor] = (await site.sim.started('donor')) as [Cluster]
+  await site.busy(donor, () => site.sim.run(3_000))
+  const [image, records] = (await site.sim.started('image', 'records')) as [Cluster, Cluster]
+  await calm(site, [donor, image, records])
+  const [loaded, copied] = [image, records].map(member => {
+    while (member.replication.replica.packOne());
+    return collectionSizes(member, /^(Sim|Channel|AnonymousSessions)/)
+  }) as [Map<string, number>, Map<string, number>]
+  t.true([...copied.values()].filter(size => size > 10).length > 20, 'the search finds private tables')
+  // The timer wheel has slots by idle times. And a donor also tells of the replaced ids that no record names.
+  const isRight = ([path, size]: [string, number]): boolean =>
+    /#wheel|#table\.#entries/.test(path) ? loaded.get(path)! >= 0.8 * size : (loaded.get(path) ?? 0) === size
+  t.deepEqual(
+    [...copied].filter(entry => !isRight(entry)),
+    [],
+  )
+  await leave(site.sim)
+})
