@@ -22,6 +22,7 @@ import { decodeClientNote, decodeStatus, encodeClientNote, encodeStatus } from '
 import { SessionCookie } from '../../lib/web/http/cookies/session-cookie.js'
 import { anyText } from '../helpers/any-text.js'
 import { TOMCAT_DECODERS } from './backends/tomcat/decoders.js'
+import { IMAGE_DECODERS } from './replication/image/decoders.js'
 import { TABLE_DECODERS } from './state/table/decoders.js'
 
 /** Feeds invalid bytes to all code that reads from the network. */
@@ -84,6 +85,8 @@ const context = { group: 'shop', local: member, incarnation: 0, stopping: false,
 const DECODERS: readonly Decoder[] = [
   ...TOMCAT_DECODERS,
   ...TABLE_DECODERS,
+  // Each input needs two replicas, which is too slow for `npm test`.
+  ...(process.env['FUZZ_RUNS'] === undefined ? [] : IMAGE_DECODERS),
   {
     name: 'a frame, and the handshake it may be',
     samples: framed.map(bytes => bytes.subarray(PREFIX_BYTES)),

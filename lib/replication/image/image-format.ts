@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib'
 import { ProtocolError } from '../../base/errors.js'
 
 /** Increase it when a table changes what it saves. Releases never exchange images, so it only tells apart the builds between them. */
-export const LAYOUT = 1
+export const LAYOUT = 2
 
 /**
  * An image is a stream of frames. The first byte of each names its section. The blocks of each arena are a section of their own,
@@ -10,9 +10,9 @@ export const LAYOUT = 1
  */
 export const Section = { known: 0, start: 1, values: 2, array: 3, end: 4, arenas: 5 } as const
 
-/** Adds a frame to the checksum of an image. The records are left out, as in any state transfer, because they are most of the bytes. */
+/** Adds a frame to the checksum of an image. No member parses all records, so only the checksum shows damage to them. */
 export function checksumWith(checksum: number, section: number, bytes: Uint8Array): number {
-  return section === Section.arenas ? checksum : crc32(bytes, checksum)
+  return crc32(bytes, (checksum ^ section) >>> 0)
 }
 
 /** The donor copies its indexes in one turn of the event loop. This size takes less than 100 ms. */

@@ -1,8 +1,15 @@
 import test, { type ExecutionContext } from 'ava'
+import { Disk, type DiskOptions } from '../../../lib/backends/embedded/disk/disk.js'
+
+import type { SessionsOptions } from '../../../lib/cluster/sessions-options.js'
 import type { Cluster, ClusterOptions } from '../../../lib/index.js'
+import type { SessionStorage } from '../../../lib/replication/record-persistence.js'
+import { ChangeListeners, ignoringArrivals } from '../../../lib/sessions/contract/change-listeners.js'
+import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { collectionSizes } from '../../helpers/collection-sizes.js'
 import { seeds } from '../../helpers/seed.js'
 import { leave, settled } from '../../simulation/counters.js'
+import { SimFile } from '../../simulation/disk/sim-file.js'
 import { ImageSite } from '../../simulation/image-site.js'
 
 const IMAGE = "loaded an image of the donor's tables"
@@ -136,4 +143,65 @@ test('an image fills every table that records fill', async t => {
     [],
   )
   await leave(site.sim)
+})
+
+/** A disk that keeps all sessions in memory too, unless `more` says otherwise. */
+function diskOf(content: Map<string, Buffer>, more: Partial<DiskOptions> = {}): SessionStorage {
+  const limits = { passivateAfterMs: 0, memoryMaxBytes: 0, passivationRatio: 0.2, removeAfterMs: 0, maxBytes: 0 }
+  const options = { syncMs: 100, awaitMembersMs: 0, startupClearAfterMs: 86_400_000, ...limits, ...more }
+  return {
+    open(clock) {
+      const open = async (): Promise<SimFile> => new SimFile(content, clock, new SimRandom(1), false)
+      return new Disk({ clock, options, open, setAside: async () => 'away', warn: () => {} })
+    },
+  }
+}
+
+const passivating = (): SessionsOptions => ({ storage: diskOf(new Map(), { passivateAfterMs: 1_000 }) })
+const WAYS: readonly (readonly [string, Record<string, SessionsOptions>, RegExp])[] = [
+  ['a donor with isAnonymous', { donor: { isAnonymous: () => false } }, /^loaded an image/],
+  ['a donor that passivates', { donor: passivating() }, /because a disk passivates/],
+  ['a member that passivates', { member: passivating() }, /because a disk passivates/],
+  ['partitions', { donor: { manager: 'backup' }, member: { manager: 'backup' } }, /because the sessions are not fully/],
+  ['a member with little memory', { member: { maxMemoryBytes: 5_000 } }, /because an image would exceed/],
+]
+
+for (const [title, options, way] of WAYS) {
+  test(`the log says how a member has copied the sessions: ${title}`, async t => {
+    const site = new ImageSite(1, name => ({ sessions: options[name] ?? {} }))
+    const [donor] = (await site.sim.started('donor')) as [Cluster]
+    const ids = Array.from({ length: 50 }, () => donor.sessions.create().id)
+    await site.sim.run(3_000)
+    const [member] = (await site.sim.started('member')) as [Cluster]
+    t.regex(site.transfers.get('member')!.at(-1)!, way)
+    t.deepEqual([...member.sessions.localIds!()].sort(), ids.sort())
+    await leave(site.sim)
+  })
+}
+
+test('a listener of the store switches images off, unless it says that it works with them', t => {
+  const needsEach = (listener: Parameters<ChangeListeners['add']>[0]): boolean => {
+    const listeners = new ChangeListeners()
+    listeners.add(listener)
+    return listeners.needEach
+  }
+  t.deepEqual([needsEach(() => {}), needsEach(ignoringArrivals(() => {}))], [true, false])
+})
+
+test('a member writes a loaded image to its disk in the order of the keys, and starts from it', async t => {
+  const content = new Map<string, Buffer>()
+  const site = new ImageSite(1, name => (name === 'host' ? { sessions: { storage: diskOf(content) } } : {}))
+  const { sim } = site
+  const [donor] = (await sim.started('donor')) as [Cluster]
+  for (let count = 0; count < 300; count++) donor.sessions.create()
+  await sim.started('host')
+  await sim.run(3_000)
+  const written = [...content.keys()].filter(key => key.includes('#'))
+  t.deepEqual([site.transfers.get('host'), written.length], [[IMAGE], 300])
+  t.deepEqual(written, [...written].sort())
+  const records = donor.replication.replica.canonicalRecords()
+  await leave(sim)
+  const [host] = (await sim.started('host')) as [Cluster]
+  t.deepEqual(host.replication.replica.canonicalRecords(), records)
+  await leave(sim)
 })

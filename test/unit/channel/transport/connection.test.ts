@@ -1,5 +1,6 @@
 import test from 'ava'
 import type { Clock, Stream } from '../../../../lib/base/runtime/runtime.js'
+import { Scheduler } from '../../../../lib/base/runtime/scheduler.js'
 import { Connection } from '../../../../lib/channel/transport/connection.js'
 import { encodeFrame } from '../../../../lib/channel/wire/codec.js'
 import { frames } from '../../../../lib/channel/wire/frame-space.js'
@@ -68,4 +69,18 @@ test('what a connection has written is held until the system has it, of which no
   stream.bufferedBytes = 0
   connection.flush()
   t.is(held(), 0)
+})
+
+test('while the turns are long, a bulk connection takes a whole response of a state transfer in one batch', t => {
+  const piecesTaken = (isBulk: boolean, extraMs: number): number => {
+    const own = { ...clock }
+    const scheduler = Scheduler.of(own)
+    const connection = new Connection(own, 1_000, { frame() {}, closed() {} })
+    if (isBulk) connection.carryBulk()
+    scheduler.allowExtra(extraMs)
+    let count = 0
+    for (; !connection.congested; count++) connection.write(new Uint8Array(500_000))
+    return count
+  }
+  t.deepEqual([piecesTaken(true, 100), piecesTaken(false, 100), piecesTaken(true, 0)], [14, 6, 1])
 })

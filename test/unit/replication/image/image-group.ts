@@ -80,12 +80,14 @@ export class ImageGroup {
 
   /** Adds a member that gets these bytes in place of its first image. */
   addWith(bytes: Uint8Array): Indexed {
-    const resume = this.stopAt(0)
+    const { network, donor } = this
+    this.stopAt(0)
     const member = this.add()
-    member.replica.receive({ kind: 'imagePiece', id: 1, number: 1, offset: 0, bytes }, this.donor.replica.id)
-    this.network.filter = message => message.kind !== 'imagePiece' || message.id > 1
-    for (let round = 0; round < 200 && !member.replica.ready; round++) this.network.run(100)
-    resume()
+    network.filter = () => true
+    member.replica.receive({ kind: 'imagePiece', id: 1, number: 1, offset: 0, bytes }, donor.replica.id)
+    // If the bytes were too few, the member need not wait for more.
+    member.replica.receive({ kind: 'reconcileBusy', id: 1 }, donor.replica.id)
+    network.run(300)
     return member
   }
 }

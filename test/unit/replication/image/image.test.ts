@@ -28,7 +28,7 @@ test('a new member loads an image, and needs nothing else', t => {
 
 test('the layout has not changed without its number', t => {
   const hash = createHash('sha256').update(new ImageGroup().image()).digest('hex').slice(0, 16)
-  t.deepEqual({ LAYOUT, hash }, { LAYOUT: 1, hash: '0610a22406252453' })
+  t.deepEqual({ LAYOUT, hash }, { LAYOUT: 2, hash: '8ddc3834c4a89330' })
 })
 
 test('an image has no bytes of ended or overwritten records', t => {
@@ -246,13 +246,3 @@ for (const [obstacle, scenes] of Object.entries(OBSTRUCTED)) {
     })
   }
 }
-
-test('a donor with too many tombstones for a short turn sends records', t => {
-  const group = new ImageGroup(1, { tombstonesMax: 200_000 })
-  const { donor, network } = group
-  network.cutOff(group.add().replica)
-  for (let count = 0; count <= 100_000; count++) donor.replica.invalidate(donor.replica.create(new Map()).key)
-  const { ways } = group.add({ chunkBytes: 49_152 })
-  network.run(500)
-  t.deepEqual(ways, [OBSTACLES.size])
-})

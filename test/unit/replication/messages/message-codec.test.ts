@@ -71,6 +71,7 @@ const SAMPLES: readonly ReplicationMessage[] = [
   },
   { kind: 'notKept' },
   { kind: 'reconcileStart', id: 1 },
+  { kind: 'imagePiece', id: 1, number: 2, offset: 2 ** 33, bytes: Buffer.from('piece') },
   { kind: 'reconcileBusy', id: 1 },
   {
     kind: 'reconcileHeader',
@@ -318,4 +319,14 @@ test('a digest says whether its sender is ready', t => {
   const bytes = encodeMessage(message)
   t.deepEqual(decodeMessage(bytes), message)
   t.deepEqual([...bytes.subarray(-3)], [...varint(32 << 3), 2])
+})
+
+test('a request for an image, and the reason for none, are equal after encoding and decoding', t => {
+  const image = { layout: '1.2.3,1', number: 2, offset: 2 ** 33, wholeBytes: 9 }
+  const header = SAMPLES.find(message => message.kind === 'reconcileHeader')!
+  const messages: ReplicationMessage[] = [
+    { kind: 'reconcileStart', id: 1, image },
+    { ...header, obstacle: 'size' },
+  ]
+  for (const message of messages) t.deepEqual(decodeMessage(encodeMessage(message)), message)
 })
