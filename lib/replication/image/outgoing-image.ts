@@ -12,6 +12,8 @@ type Piece = Omit<Extract<ReplicationMessage, { kind: 'imagePiece' }>, 'kind' | 
 
 /** Limits for one response. It must fit into the send queue, and take only a short turn. */
 const BATCH = { pieces: 12, bytes: 6_000_000, frames: 10_000 }
+/** Even the image of one record has about 10 KB. With smaller pieces, it would take more round trips than a copy by records. */
+const PIECE_BYTES_MIN = 1_024
 /** Large pieces cost less CPU. But on a slow link, they would show no progress for too long. So they follow only a fast response. */
 const LARGE = { chunks: 10, bytesPerMs: 250 }
 /** The work of one step before the snapshot: records that are packed, and new memory. */
@@ -115,7 +117,7 @@ export class OutgoingImage {
   }
 
   #nextBatch(): void {
-    const { chunkBytes } = this.#copy.options
+    const chunkBytes = Math.max(PIECE_BYTES_MIN, this.#copy.options.chunkBytes)
     const nowMs = this.#copy.now()
     const isFast = this.#offset - (this.#batch[0]?.offset ?? 0) > LARGE.bytesPerMs * (nowMs - this.#batchAtMs)
     const pieceBytes = isFast ? LARGE.chunks * chunkBytes : chunkBytes

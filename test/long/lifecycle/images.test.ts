@@ -1,10 +1,10 @@
 import test, { type ExecutionContext } from 'ava'
 import { Disk, type DiskOptions } from '../../../lib/backends/embedded/disk/disk.js'
-
 import type { SessionsOptions } from '../../../lib/cluster/sessions-options.js'
 import type { Cluster, ClusterOptions } from '../../../lib/index.js'
 import type { SessionStorage } from '../../../lib/replication/record-persistence.js'
 import { ChangeListeners, ignoringArrivals } from '../../../lib/sessions/contract/change-listeners.js'
+import { RECENT_MS } from '../../../lib/sessions/session/ids/history-table.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { collectionSizes } from '../../helpers/collection-sizes.js'
 import { seeds } from '../../helpers/seed.js'
@@ -104,7 +104,8 @@ for (const seed of seeds(8)) {
         [...one.keys()].filter(key => one.idleMs(key)! < Math.min(idleMs(key), other.idleMs(key)!) - DELAY_MS),
         [],
       )
-      const isLost = (id: string): boolean => records.sessions.isFormerId(id, 1_000) && !image.sessions.isFormerId(id)
+      const isLost = (id: string): boolean =>
+        records.sessions.isFormerId(id, RECENT_MS) && !image.sessions.isFormerId(id, RECENT_MS)
       t.deepEqual([...site.ids].filter(isLost), [])
 
       const events = [eventsOf(image), eventsOf(records)] as const
@@ -142,6 +143,21 @@ test('an image fills every table that records fill', async t => {
     [...copied].filter(entry => !isRight(entry)),
     [],
   )
+  await leave(site.sim)
+})
+
+test('a member ends a sign-on without sessions that came with an image, although its donor has died', async t => {
+  const site = new ImageSite(1, optionsOf)
+  const [donor] = (await site.sim.started('donor')) as [Cluster]
+  const session = donor.sessions.create({ maxInactiveInterval: 1 })
+  void donor.users.login(session, 'ann', { signOn: true })
+  const signOnId = donor.users.signOnOf(session)!
+  await site.sim.run(10_000)
+  const [member] = (await site.sim.started('member')) as [Cluster]
+  site.sim.crash('donor')
+  t.deepEqual([site.transfers.get('member'), member.replication.replica.size], [[IMAGE], 1])
+  await site.sim.run(45_000)
+  t.deepEqual([member.users.signedOn(signOnId), member.replication.replica.size], [undefined, 0])
   await leave(site.sim)
 })
 
@@ -194,6 +210,8 @@ test('a member writes a loaded image to its disk in the order of the keys, and s
   const { sim } = site
   const [donor] = (await sim.started('donor')) as [Cluster]
   for (let count = 0; count < 300; count++) donor.sessions.create()
+  // So the disk is written once while the copy is still empty.
+  sim.network.link(sim.host('donor').address, sim.host('host').address).clogMs = 300
   await sim.started('host')
   await sim.run(3_000)
   const written = [...content.keys()].filter(key => key.includes('#'))

@@ -121,13 +121,22 @@ test('an expired record stays hidden on the new member, and returns there if an 
   t.deepEqual(contentOf(member), contentOf(absent))
 })
 
+test('damage to any record is noticed, not only to those of the sample', t => {
+  const image = new ImageGroup(300).image()
+  for (const at of [image.indexOf('user3'), image.indexOf('user4')]) {
+    const group = new ImageGroup(300)
+    const member = group.addWith(Buffer.from(image).fill('X', at, at + 1))
+    t.deepEqual([member.ways, contentOf(member)], [[OBSTACLES.damaged], contentOf(group.donor)])
+  }
+})
+
 test('lost and repeated pieces do not end an image', t => {
   const group = new ImageGroup()
   let count = 0
   group.network.filter = (message, from, to) => {
     if (message.kind !== 'imagePiece' || message.bytes.length === 0) return true
-    if (count % 11 === 3) group.network.members.find(({ id }) => id === to)!.replica.receive(message, from)
-    return ++count % 17 !== 0
+    if (count % 5 === 3) group.network.members.find(({ id }) => id === to)!.replica.receive(message, from)
+    return ++count % 7 !== 0
   }
   const member = group.add()
   group.network.run(10_000)
