@@ -94,12 +94,15 @@ export class ClusterLog {
     this.#transfers = undefined
     const fields = { transfers: transfers.finished, durationMs: Math.round(nowMs - transfers.sinceMs) }
     if (transfers.finished === 0) return
-    const method = transfers.reason === undefined ? 'image' : 'records'
+    reason = transfers.reason
+    const method = reason === undefined ? 'image' : 'records'
     const how =
-      method === 'image'
-        ? "loaded an image of the donor's tables"
-        : `copied record by record, because ${transfers.reason}`
-    this.record('TRIBELINE_TRANSFER_FINISHED', `has finished a state transfer. It has ${how}`, { ...fields, method })
+      method === 'image' ? "loaded an image of the donor's tables" : `copied record by record, because ${reason}`
+    this.record('TRIBELINE_TRANSFER_FINISHED', `has finished a state transfer. It has ${how}`, {
+      ...fields,
+      method,
+      ...(reason && { reason }),
+    })
   }
 
   /** Call when the last owner of some partitions has died. */

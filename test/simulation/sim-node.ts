@@ -45,6 +45,7 @@ export function useImages(node: SimNode, { changed, mark }: NodeSetup): void {
   derivedTables.set(replica, {
     release: '',
     bytesMax: Infinity,
+    queueBytes: Infinity,
     obstacle: () => undefined,
     image: image => image.whenAccepted(loaded),
   })

@@ -171,8 +171,8 @@ export class Workload {
       if (ack !== 'applied') return
       for (const checker of this.#checkers) checker.settled?.(write, receipt, node, world)
       if (receipt.outcome !== 'met' || receipt.wanted === 0 || invalidates) return
-      const { origin, seq } = write.dot
-      const holders = world.nodes.filter(({ replica }) => replica.seen(origin, seq)).map(({ id }) => id)
+      const { dot } = write
+      const holders = world.nodes.filter(({ replica }) => replica.keeps(dot)).map(({ id }) => id)
       world.acked.push({ write, holders: new Set(holders) })
     }
     const copies = random.chance(0.3) ? ('all' as const) : random.between(1, Math.max(1, world.live.length - 1))

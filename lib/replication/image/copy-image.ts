@@ -21,6 +21,8 @@ export interface DerivedTables {
   readonly release: string
   /** The limit for `RecordMemory.bytes`. */
   readonly bytesMax: number
+  /** The option `sender.queueBytes`. */
+  readonly queueBytes: number
   obstacle(role: 'donor' | 'receiver'): Obstacle | undefined
   image(image: TableImage): void
 }
@@ -58,6 +60,10 @@ export class CopyImage {
   obstacle(role: 'donor' | 'receiver'): Obstacle | undefined {
     if (this.#tables === undefined) return 'partitions'
     return this.#copy.mayPassivate ? 'passivation' : this.#tables.obstacle(role)
+  }
+
+  get queueBytes(): number {
+    return this.#tables?.queueBytes ?? 0
   }
 
   /** Whether records may use this much memory. */

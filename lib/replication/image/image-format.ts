@@ -20,16 +20,16 @@ export const INDEX_BYTES_MAX: number = 192 * 2 ** 20
 
 /** Why a member copies record by record. Each text follows "because" in a log record. */
 export const OBSTACLES = {
-  release: 'the donor has another release, or other options for expiry',
+  release: 'the donor has another release, or other replication options for expiry',
   empty: 'the donor has no records',
   stopping: 'the donor is shutting down',
   size: 'the tables of the donor are too large for an image',
-  sparse: 'the tables of the donor are mostly unused',
+  sparse: 'the donor has held many more sessions than it has now',
   writes: 'there were too many writes for an image',
   memory: 'an image would exceed sessions.maxMemoryBytes',
   partitions: 'the sessions are not fully replicated',
   passivation: 'a disk passivates or removes idle sessions',
-  listener: 'sessions.isAnonymous or a listener, such as one for "created", must see each session',
+  listener: 'sessions.isAnonymous, or another listener of the store, must see each session',
   records: 'this member has a copy already',
   clock: 'the clock of the donor is ahead',
   damaged: 'the image was damaged',

@@ -3,6 +3,7 @@ import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import { decodeMessage, encodePieces } from '../messages/message-codec.js'
 import { keyOf, type ReplicationMessage } from '../messages/messages.js'
+import type { Dot } from '../model/stamp.js'
 import type { CopyImage } from './copy-image.js'
 import type { Obstacle } from './image-format.js'
 import { IncomingImage } from './incoming-image.js'
@@ -22,7 +23,7 @@ export class ImageWait {
   readonly #held: { readonly bytes: Buffer; readonly from: MemberId; readonly atMs: number }[] = []
   #heldBytes = 0
   #interruptions = 0
-  /** The last image that was interrupted, until the next one begins to arrive. */
+  /** The largest image that was interrupted. Its records may be the last copies. */
   #incomplete: IncomingImage | undefined
   #obstacle: Obstacle | undefined
 
@@ -62,29 +63,40 @@ export class ImageWait {
     return true
   }
 
-  /** Call it when an image begins to arrive. There may be no memory for two. */
-  arriving(): void {
-    this.#incomplete = undefined
+  /** For tests: whether a delta waits here. */
+  holds({ origin, seq }: Dot): boolean {
+    return this.#held.some(({ bytes }) => {
+      const message = decodeMessage(bytes)
+      return message.kind === 'delta' && message.delta.stamp.origin === origin && message.delta.stamp.seq === seq
+    })
+  }
+
+  /** Passes a piece to its image. An earlier image is dropped when this one has more, or there is no memory for both. */
+  take(image: IncomingImage, bytes: Uint8Array): ReturnType<IncomingImage['take']> {
+    const outcome = this.check() ?? image.take(bytes)
+    const earlier = this.#incomplete?.received ?? 0
+    if (outcome === 'loaded' || image.received >= earlier || !this.#image.fits(image.received + earlier))
+      this.#incomplete = undefined
+    if (outcome !== 'more' && outcome !== 'loaded') this.end(outcome)
+    return outcome
   }
 
   interrupted(image: IncomingImage): void {
     if (image.received === 0 || this.#obstacle !== undefined) return
-    this.#incomplete = image
+    this.#incomplete ??= image
     if (++this.#interruptions === INTERRUPTIONS_MAX) this.end('interrupted')
   }
 
-  /** Call it if no donor is left. The records that have arrived may then be the last copies. */
+  /** Call it if no donor is left. */
   salvage(): void {
-    if (this.#incomplete === undefined) return
-    this.#incomplete.salvage()
-    this.#incomplete = undefined
-    this.check()
+    if (this.#incomplete !== undefined) this.end('records')
   }
 
-  /** Merges the messages that have waited. The first reason stays. */
+  /** Merges the records of an incomplete image, and the messages that have waited. The first reason stays. */
   end(obstacle: Obstacle): void {
     const { idleClock, records } = this.#copy
     this.#obstacle ??= obstacle
+    this.#incomplete?.salvage()
     this.#incomplete = undefined
     for (const { bytes, from, atMs } of this.#held.splice(0)) {
       this.#replay(decodeMessage(bytes), from, [bytes], idleClock.now() - atMs)

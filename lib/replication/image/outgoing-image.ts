@@ -11,7 +11,7 @@ import { type ImageFrame, type ImageWriter, valuesFrame } from './image-writer.j
 type Piece = Omit<Extract<ReplicationMessage, { kind: 'imagePiece' }>, 'kind' | 'id' | 'number'>
 
 /** Limits for one response. It must fit into the send queue, and take only a short turn. */
-const BATCH = { pieces: 12, bytes: 6_000_000, frames: 10_000 }
+const BATCH = { pieces: 12, bytes: 6_000_000, ofQueue: 0.75, frames: 10_000 }
 /** Even the image of one record has about 10 KB. With smaller pieces, it would take more round trips than a copy by records. */
 const PIECE_BYTES_MIN = 1_024
 /** Large pieces cost less CPU. But on a slow link, they would show no progress for too long. So they follow only a fast response. */
@@ -121,7 +121,7 @@ export class OutgoingImage {
     const nowMs = this.#copy.now()
     const isFast = this.#offset - (this.#batch[0]?.offset ?? 0) > LARGE.bytesPerMs * (nowMs - this.#batchAtMs)
     const pieceBytes = isFast ? LARGE.chunks * chunkBytes : chunkBytes
-    const batchBytes = Math.min(BATCH.bytes, BATCH.pieces * pieceBytes)
+    const batchBytes = Math.min(BATCH.bytes, BATCH.pieces * pieceBytes, BATCH.ofQueue * this.#image.queueBytes)
     this.#batchAtMs = nowMs
     let length = 0
     for (let count = 0; length < batchBytes && count < BATCH.frames; count++) {

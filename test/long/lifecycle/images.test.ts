@@ -161,6 +161,15 @@ test('a member ends a sign-on without sessions that came with an image, although
   await leave(site.sim)
 })
 
+test('an image does not overflow a small send queue', async t => {
+  const site = new ImageSite(1, () => ({ sender: { queueBytes: 262_144 } }))
+  const [donor] = (await site.sim.started('donor')) as [Cluster]
+  for (let count = 0; count < 1_000; count++) donor.sessions.create({ attributes: [['text', 'x'.repeat(4_000)]] })
+  await site.sim.started('member')
+  t.deepEqual([site.transfers.get('member'), donor.replication.stats().refills], [[IMAGE], 0])
+  await leave(site.sim)
+})
+
 /** A disk that keeps all sessions in memory too, unless `more` says otherwise. */
 function diskOf(content: Map<string, Buffer>, more: Partial<DiskOptions> = {}): SessionStorage {
   const limits = { passivateAfterMs: 0, memoryMaxBytes: 0, passivationRatio: 0.2, removeAfterMs: 0, maxBytes: 0 }

@@ -45,6 +45,7 @@ export class ImageGroup {
         derivedTables.set(replica, {
           release: '1',
           bytesMax: Infinity,
+          queueBytes: Infinity,
           obstacle: () => undefined,
           image: image => index.image(image, userOf),
           ...tables,

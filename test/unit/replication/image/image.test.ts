@@ -169,6 +169,39 @@ test('if the only donor dies, the records and writes that have arrived are kept'
   t.is(index.size, replica.size)
 })
 
+test('if the second donor dies earlier in its image than the first, the records of the first are kept', t => {
+  const sizes = [[50], [50, 2]].map(stops => {
+    const group = new ImageGroup(900)
+    const donors = [group.donor, ...stops.slice(1).map(() => group.add())]
+    group.stopAt(1_000 * stops[0]!)
+    const { replica } = group.add()
+    for (const [at, donor] of donors.entries()) {
+      group.stopAt(1_000 * stops[at]!)
+      group.network.run(400)
+      group.network.end(donor.replica)
+    }
+    group.network.run(5_000)
+    return replica.size
+  })
+  t.true(sizes[0]! > 100)
+  t.is(sizes[1]!, sizes[0]!)
+})
+
+test('a member that waits for an image confirms a new record, but no write that depends on the image', t => {
+  const group = new ImageGroup()
+  const { network, donor } = group
+  group.stopAt(MIDDLE)
+  const { replica } = group.add()
+  network.filter = () => false
+  const key = group.create('late')
+  write(donor, group.keys[0]!, 'changed')
+  const outcomes = network.sent.slice(-2).map(message => replica.receive(message, donor.replica.id))
+  t.deepEqual(outcomes, ['applied', 'deferred'])
+  network.end(donor.replica)
+  network.run(5_000)
+  t.true(replica.ready && replica.has(key))
+})
+
 test('a link that never carries a whole image ends in a copy by records', t => {
   const group = new ImageGroup()
   group.stopAt(MIDDLE)
