@@ -2,7 +2,7 @@ import { type Cluster, type ClusterOptions, createCluster } from '../../lib/inde
 import { digestOf, FORMER_ID } from '../../lib/sessions/session/ids/history-table.js'
 import { LINEAGE } from '../../lib/sessions/session/ids/id-history.js'
 import type { Session } from '../../lib/sessions/session/session.js'
-import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import { type Launch, SimCluster } from '../../lib/testing/sim-cluster.js'
 import type { SimRandom } from '../../lib/testing/sim-random.js'
 
 /** In seconds. With 0, a session never expires. The longest one is beyond the time for which a new member asks each record again. */
@@ -21,17 +21,18 @@ export class ImageSite {
   readonly usedAtMs: Map<string, number> = new Map()
   readonly #random: SimRandom
 
-  constructor(seed: number, optionsOf: (name: string) => ClusterOptions) {
+  constructor(seed: number, optionsOf: (name: string, launch: Launch) => ClusterOptions) {
     this.sim = new SimCluster({
       seed,
-      launch: ({ name, runtime }) => {
+      launch: launch => {
+        const { name, runtime } = launch
         const transfers: string[] = []
         this.transfers.set(name, transfers)
         const info = (...words: unknown[]): void => {
           const [, how] = /has finished a state transfer\. It has (.*)/.exec(words.join()) ?? []
           if (how !== undefined) transfers.push(how)
         }
-        return createCluster({ ...optionsOf(name), name, runtime, logger: { info, warn() {}, error() {} } })
+        return createCluster({ ...optionsOf(name, launch), name, runtime, logger: { info, warn() {}, error() {} } })
       },
     })
     this.#random = this.sim.sim.random.fork('visitors')

@@ -118,10 +118,15 @@ export class SharedFolder {
    * only the acknowledgement tells it that its logout is stored.
    */
   journalReceived(delta: Delta, from: MemberId, encoded: readonly Uint8Array[] | undefined): boolean {
-    if (this.#copy.journal === undefined) return true
+    if (!this.mustJournal(from)) return true
+    return journalDelta(this.#copy, delta, encoded ?? encodeDelta(delta)) || this.#peers.get(from) !== undefined
+  }
+
+  /** Whether this process has a journal, and the sender of a delta has none in the same folder. @internal */
+  mustJournal(from: MemberId): boolean {
+    if (this.#copy.journal === undefined) return false
     const peer = this.#peers.get(from)
-    if (peer !== undefined && this.has(peer)) return true
-    return journalDelta(this.#copy, delta, encoded ?? encodeDelta(delta)) || peer !== undefined
+    return peer === undefined || !this.has(peer)
   }
 
   /** Whether another member that is present, or this one, has the folder of this peer. One without a digest needs no successor. */

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import test, { type ExecutionContext } from 'ava'
 import { Disk, type DiskOptions } from '../../../lib/backends/embedded/disk/disk.js'
 import type { SessionsOptions } from '../../../lib/cluster/sessions-options.js'
@@ -10,6 +11,7 @@ import { collectionSizes } from '../../helpers/collection-sizes.js'
 import { seeds } from '../../helpers/seed.js'
 import { leave, settled } from '../../simulation/counters.js'
 import { SimFile } from '../../simulation/disk/sim-file.js'
+import { SimFolder } from '../../simulation/disk/sim-folder.js'
 import { ImageSite } from '../../simulation/image-site.js'
 
 const IMAGE = "loaded an image of the donor's tables"
@@ -31,7 +33,7 @@ function stateOf({ sessions, users, replication: { replica } }: Cluster, site: I
   return {
     records: replica.canonicalRecords(),
     digest: replica.digest(),
-    buckets: JSON.stringify(replica.bucketHashes()),
+    buckets: hash('sha256', JSON.stringify(replica.bucketHashes())),
     bytes: replica.memory.bytes,
     size: sessions.size,
     sessions: [...site.ids].map(id => [id, sessions.find(id)?.key, sessions.find(id)?.principal]),
@@ -58,7 +60,7 @@ function eventsOf({ sessions, users }: Cluster): string[] {
 /** Runs until the members have merged the same deltas and forgotten the removed records, and no session is just at its idle limit. */
 async function calm({ sim }: ImageSite, members: readonly Cluster[]): Promise<void> {
   const progressOf = ({ sessions, replication: { replica } }: Cluster): string =>
-    JSON.stringify([replica.digest(), [...sessions.ids()].filter(id => sessions.find(id)).length])
+    JSON.stringify([replica.digest(), [...sessions.ids()].filter(id => sessions.find(id)).sort()])
   const remembered = ({ replication }: Cluster): number =>
     replication.stats().expiredKept + replication.stats().tombstones
   await sim.run(2_000)
@@ -168,6 +170,21 @@ test('an image does not overflow a small send queue', async t => {
   await site.sim.started('member')
   t.deepEqual([site.transfers.get('member'), donor.replication.stats().refills], [[IMAGE], 0])
   await leave(site.sim)
+})
+
+test('a new host with persist loads an image while users log in elsewhere', async t => {
+  const site = new ImageSite(1, (name, launch) => ({
+    ...optionsOf(name),
+    sessions: { storage: new SimFolder(name).storageOf(launch) },
+  }))
+  const { sim } = site
+  const [donor] = (await sim.started('donor')) as [Cluster]
+  await site.busy(donor, () => sim.run(3_000))
+  sim.network.link(sim.host('donor').address, sim.host('host').address).clogMs = 300
+  const [host] = (await site.busy(donor, () => sim.started('host'))) as [Cluster]
+  await calm(site, [donor, host])
+  t.deepEqual([site.transfers.get('host'), stateOf(host, site)], [[IMAGE], stateOf(donor, site)])
+  await leave(sim)
 })
 
 /** A disk that keeps all sessions in memory too, unless `more` says otherwise. */
