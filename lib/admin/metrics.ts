@@ -24,7 +24,7 @@ export interface MetricsText {
 /**
  * Returns the metrics for Prometheus. To serve them together with your own, append the text to that of your registry.
  *
- * @throws {TribelineError} with the code `MISSING_PACKAGE` if prom-client is not installed
+ * @throws {TribelineError} with the code `MISSING_PACKAGE` if neither prom-client nor `@prometheus-io/client` is installed
  * @throws {InvalidOptionError} for another scope
  */
 export async function metricsText(
@@ -75,12 +75,16 @@ function ackLatencyText(members: Iterable<MemberReport>): string {
   return `${lines.join('\n')}\n`
 }
 
-async function promClient(): Promise<typeof import('prom-client')> {
+/** `@prometheus-io/client` is the successor of prom-client, with the same classes. */
+async function promClient(): Promise<Pick<typeof import('prom-client'), 'Counter' | 'Gauge' | 'Registry'>> {
   try {
     return await import('prom-client')
   } catch (cause) {
-    throw new TribelineError('MISSING_PACKAGE', 'Metrics need the package prom-client: npm install prom-client', {
-      cause,
-    })
+    try {
+      return (await import('@prometheus-io/client')) as never
+    } catch {
+      const message = 'Metrics need the package @prometheus-io/client or prom-client: npm install prom-client'
+      throw new TribelineError('MISSING_PACKAGE', message, { cause })
+    }
   }
 }
