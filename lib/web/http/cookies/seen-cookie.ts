@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer'
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../../base/collections/up-to.js'
+import { looksLikeSql, unescapeSql } from '../../../base/firewall-patterns.js'
 import { digestOf } from '../../../sessions/session/ids/history-table.js'
 import { cookieIn, mayBegin, valueAt } from './cookie-header.js'
 import { copied } from './session-cookie.js'
@@ -86,7 +87,7 @@ export class SeenCookie {
       if (!mayBegin(header, at)) continue
       const seat = this.#seatAt(header, at)
       if (seat === -1) continue
-      const one = { seat, value: valueAt(header, at + (this.names[seat] as string).length + 1) }
+      const one = { seat, value: unescapeSql(valueAt(header, at + (this.names[seat] as string).length + 1)) }
       // Most clients have one cookie, and `push` to an empty array takes room for seventeen.
       if (found === undefined) found = [one]
       else if (found.push(one) === FOUND_MAX) break
@@ -108,7 +109,7 @@ export class SeenCookie {
     if (!VALUE.test(value)) return undefined
     const end = value.length - MAC_LENGTH - 1
     const all = value.slice(0, end)
-    return value.indexOf('~') === end ? [all] : all.split('~')
+    return value.indexOf('~') === end ? [all] : [...new Set(all.split('~'))]
   }
 
   /** What the cookies in a `Cookie` header name. Checks no signature. */
@@ -116,8 +117,8 @@ export class SeenCookie {
     if (header === undefined || !header.includes(this.#name)) return NONE_SEEN
     const seats = this.find(header).map(({ seat, value }) => ({ seat, value, tokens: this.tokens(value) }))
     const aside = cookieIn(header, this.#decisivePrefixes[1])
-    const value = aside ?? cookieIn(header, this.#decisivePrefixes[0])
-    if (value === undefined || !DECISIVE_VALUE.test(value)) return { seats, decisive: undefined }
+    const value = unescapeSql(aside ?? cookieIn(header, this.#decisivePrefixes[0]) ?? '')
+    if (!DECISIVE_VALUE.test(value)) return { seats, decisive: undefined }
     return { seats, decisive: { token: value.slice(0, value.indexOf('~')), value, isAside: aside !== undefined } }
   }
 
@@ -128,7 +129,7 @@ export class SeenCookie {
 
   /** The signed value for a decisive write. */
   decisiveValue(token: string, nowMs: number): string {
-    return this.value([token, Math.floor(nowMs + DECISIVE_MS).toString(36)])
+    return this.#signed(attempt => `${token}~${Math.floor(nowMs + DECISIVE_MS - attempt).toString(36)}`, TOKENS_MAX)
   }
 
   /** Whether the value is signed with one of the secrets. */
@@ -152,7 +153,16 @@ export class SeenCookie {
   /** The signed value for these tokens, oldest first. If there are more than {@link TOKENS_MAX}, the newest count. */
   value(tokens: readonly string[]): string {
     const text = tokens.slice(-TOKENS_MAX).join('~')
-    return `${text}~${this.#sign(text, this.#secrets[0] as string)}`
+    return this.#signed(attempt => text + `~${tokens.at(-1)}`.repeat(attempt), TOKENS_MAX + 1 - tokens.length)
+  }
+
+  /** Tries texts with the same meaning, until one has a signature that firewalls accept. */
+  #signed(textOf: (attempt: number) => string, attemptsMax: number): string {
+    for (let attempt = 0; ; attempt++) {
+      const text = textOf(attempt)
+      const mac = this.#sign(text, this.#secrets[0] as string)
+      if (attempt + 1 >= attemptsMax || !looksLikeSql(mac)) return `${text}~${mac}`
+    }
   }
 
   #sign(tokens: string, secret: string): string {
