@@ -1,4 +1,4 @@
-import type { TracingChannel } from 'node:diagnostics_channel'
+import { type TracingChannel, tracingChannel } from 'node:diagnostics_channel'
 import { TribelineError } from './errors.js'
 
 /** What the subscribers of all tracing channels get; see monitoring.md. It never has a key, a value or the message of an error. */
@@ -9,6 +9,17 @@ export interface TraceMessage {
 
 /** Ends a trace. Call it once. */
 export type EndTrace = (error?: unknown) => void
+
+/** Why a request waits; see monitoring.md. */
+export type WaitCause = 'confirmation' | 'catch-up' | 'load' | 'queue' | 'startup'
+
+const waits = tracingChannel<unknown, TraceMessage & { readonly cause: WaitCause }>('tribeline.wait')
+
+/** Traces a wait that has just begun, and returns it. Undefined stands for no wait. */
+export function traceWait<Wait extends Promise<unknown> | undefined>(cause: WaitCause, wait: Wait): Wait {
+  if (wait !== undefined && waits.hasSubscribers) traceUntil(waits, { cause }, wait)
+  return wait
+}
 
 /** What may be told of an error. Its message can contain a part of a session id, or data of the application. */
 export function codeOf(error: unknown): string {

@@ -11,6 +11,7 @@ import { servedAtMostMs } from '../simulation/checkers/expiry-is-final.js'
 import { Browser, gate, type Register } from './adapter-suite.js'
 import type { FrontEnd } from './front-ends.js'
 import { cartAt, frontEndsOf, nextId } from './front-ends.js'
+import { logoutEvents } from './logout-events.js'
 import { regenerateRaces } from './regenerate-race.js'
 import type { Group, SetUp } from './set-ups.js'
 
@@ -63,6 +64,7 @@ export function backendSuite(test: Register, setUp: SetUp): void {
   })
 
   regenerateRaces(test, setUp)
+  logoutEvents(test, setUp)
 
   check('logout: a member that is cut off shows only the copies that the manual names', async (t, group) => {
     const [a, b, c] = group.web

@@ -1,7 +1,9 @@
 import test from 'ava'
 import express from 'express'
 import passport from 'passport'
+import { Session } from '../../lib/sessions/session/session.js'
 import dropIn from '../../lib/web/http/express-session.js'
+import { clusterSession, sessionOf } from '../../lib/web/http/index.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
 import { userMembers } from '../helpers/user-members.js'
@@ -72,6 +74,30 @@ for (const [name, serve] of Object.entries(applications).filter(([name]) => name
     t.deepEqual(await shown(browser), { cart: ['apples'], told: [] })
   })
 }
+
+test('the prototype of a session has save with a callback, as the OAuth library grant expects', async t => {
+  const cluster = oneManager()
+  const app = express().use(clusterSession({ cluster, secret }))
+  app.get('/', (req, res) => {
+    const session = Object.assign(sessionOf(req)!, { grant: 1 })
+    const { save } = Object.getPrototypeOf(session)
+    const names: string[] = []
+    for (const name in session) names.push(name)
+    save.call(session, () => res.json([save.length, session instanceof Session, names, cluster.sessions.size]))
+  })
+  t.deepEqual(await shown(new Browser(await listen(t, app))), [1, true, ['grant'], 1])
+})
+
+test('a session that has lost its user emits ended only for a logout, also if it is used again', async t => {
+  const [cluster] = userMembers()
+  const ended: string[] = []
+  cluster.users.on('ended', ({ principal, why }) => ended.push(`${principal} ${why}`))
+  const app = express().use(dropIn({ cluster, secret, principalOf: ({ user }) => user }))
+  app.get('/', (req, res) => res.send(void Object.assign(req.session, { user: req.query.user })))
+  const browser = new Browser(await listen(t, app))
+  for (const path of ['/?user=ann', '/', '/', '/?user=bob', '/']) await browser.get(path)
+  t.deepEqual(ended, ['ann logout', 'bob logout'])
+})
 
 for (const manager of ['delta', 'backup'] as const) {
   test(`maxSessions refuses a second login by Passport, with ${manager}`, async t => {

@@ -2,7 +2,7 @@ import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { AttributeWrites, RecordChange } from '../../replication/model/record-store.js'
 import type { CommitOptions } from './delta-manager-options.js'
 
-/** Reserved attribute in the last write of a record: why the session ended. */
+/** Reserved attribute in the last write of a record: why the session ended. A logout that only removes the principal writes it too. */
 export const WHY = '\u0000why'
 
 /** Reserved attribute in the last write of a record: another session continues this one, so its end is no logout. */

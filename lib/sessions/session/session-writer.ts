@@ -26,7 +26,7 @@ import { type IdChange, PUBLIC_ID, type Session } from './session.js'
 import type { SessionCodec } from './session-codec.js'
 import type { SessionCounters } from './session-counters.js'
 import type { SessionDirectory } from './session-directory.js'
-import { CONTINUED, endsLineage, type InvalidateOptions, invalidationWrites } from './session-invalidation.js'
+import { CONTINUED, endsLineage, type InvalidateOptions, invalidationWrites, WHY } from './session-invalidation.js'
 import { isSuccessor, type SessionRoom } from './session-room.js'
 import { userOf } from './session-signals.js'
 import { unavailable } from './temporary.js'
@@ -98,7 +98,8 @@ export class SessionWriter {
     warnOfUnknown(options, COMMIT_NAMES)
     const { key } = session
     if (key === undefined) return undefined
-    const why = options.why ?? (session.principal === undefined ? undefined : 'logout')
+    const hadUser = session.principal !== undefined || session.reserved(WHY) !== undefined
+    const why = options.why ?? (hadUser ? 'logout' : undefined)
     const told = invalidationWrites(why)
     const { directory, history, store } = this.#deps
     const kind = endKindOf(session)

@@ -10,7 +10,7 @@ import type { CommitOptions } from './delta-manager-options.js'
 import { checkPrincipal, LOGIN, PRINCIPAL, ROLES } from './principal.js'
 import type { SessionCodec } from './session-codec.js'
 import { type DeltaTerms, SessionDelta } from './session-delta.js'
-import type { InvalidateOptions } from './session-invalidation.js'
+import { type InvalidateOptions, WHY } from './session-invalidation.js'
 import { ENDS_AT, readNumber, writeInterval, writeNumber } from './session-numbers.js'
 import type { SessionSignals } from './session-signals.js'
 import { writeToken } from './write-token.js'
@@ -252,6 +252,7 @@ export class Session {
 
   set principal(principal: string | undefined) {
     if (principal !== undefined) checkPrincipal(principal)
+    if (principal !== undefined) this.setReserved(WHY, undefined)
     this.setReserved(PRINCIPAL, principal === undefined ? undefined : encodeText(principal))
     this.setReserved(LOGIN, undefined)
     this.setReserved(ROLES, undefined)

@@ -5,6 +5,7 @@ import {
   SessionUnavailableError,
 } from '../../base/errors.js'
 import { warnOfUnknown } from '../../base/options.js'
+import { traceWait } from '../../base/trace.js'
 import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
@@ -23,7 +24,7 @@ import { type ReceiptOptions, Receipts } from '../session/receipts.js'
 import { SafeEmitter } from '../session/safe-emitter.js'
 import { ENDS_AT, idIn, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
 import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
-import { type InvalidateOptions, type SessionWhy, whyOf } from '../session/session-invalidation.js'
+import { type InvalidateOptions, type SessionWhy, WHY, whyOf } from '../session/session-invalidation.js'
 import { LIFETIME } from '../session/session-lifetime.js'
 import type { SessionCause, SessionManager } from '../session/session-manager.js'
 import { readNumber } from '../session/session-numbers.js'
@@ -289,7 +290,7 @@ export class Users {
       if (found.size === 0) this.#deps.foundNone?.()
       return { ...receipt, sessions: found.size }
     }
-    return ignorable((this.#deps.checkLogout?.(revoke) ?? revoke()).then(counted))
+    return ignorable(traceWait('confirmation', this.#deps.checkLogout?.(revoke) ?? revoke()).then(counted))
   }
 
   /** Returns the principal of a sign-on, by the id in its cookie. Undefined if it has ended or is unknown here. */
@@ -470,7 +471,10 @@ export class Users {
       if (principal !== undefined) this.#emitEnded(principal, why, change)
       return
     }
+    // Passport saves a session without its user before it ends the session. Only a logout writes a reason with that.
+    const former = change.names.includes(WHY) ? records.sessions.text(key) : undefined
     const concernsUsers = records.changed(change)
+    if (former !== undefined && records.sessions.text(key) === undefined) this.#emitEnded(former, 'logout', change)
     this.#strategy.changed(change, concernsUsers)
     if (!concernsUsers) return
     if (records.sessions.size === 1) namingUsers.add(this.#deps.sessions)
@@ -484,10 +488,11 @@ export class Users {
     if (principal !== undefined) this.#enforcement.principal(principal, records.isRevokedSession(key) ? 'local' : cause)
   }
 
-  #emitEnded(principal: string, why: SessionWhy, { cause, before }: RecordChange): void {
+  #emitEnded(principal: string, why: SessionWhy, { key, kind, cause, before }: RecordChange): void {
     if (debug.enabled) debug('login ended: %s (%s)', why, cause)
     if (!this.#emitter.hears('ended')) return
-    this.#emitter.emit('ended', { principal, id: idIn(before) ?? '', why, cause })
+    const id = idIn(kind === 'removed' ? before : this.#deps.store.attributes(key)) ?? ''
+    this.#emitter.emit('ended', { principal, id, why, cause })
   }
 }
 

@@ -280,6 +280,13 @@ export function facadeOf(session: Session, owner: FacadeOwner): RequestSession {
   return new Proxy(session, new FacadeTraps(owner)) as RequestSession
 }
 
+/** By the prototype of a view, the one that its facade shows. */
+const prototypes = new WeakMap<object, object>()
+
+function save(this: RequestSession, callback: SessionCallback): unknown {
+  return this.save(callback)
+}
+
 /** One small object for each session object. The traps are methods, so all objects share them. */
 class FacadeTraps implements ProxyHandler<Session> {
   readonly #owner: FacadeOwner
@@ -342,6 +349,13 @@ class FacadeTraps implements ProxyHandler<Session> {
     this.#attributes(target).delete(name)
     this.#owner.changed()
     return true
+  }
+
+  /** The OAuth library grant looks for `save` on the prototype, and calls it with a callback if it has a parameter. */
+  getPrototypeOf(target: Session): object {
+    const own: object = Object.getPrototypeOf(target)
+    if (!prototypes.has(own)) prototypes.set(own, Object.create(own, { save: { value: save } }))
+    return prototypes.get(own)!
   }
 
   ownKeys(target: Session): string[] {
