@@ -1,16 +1,17 @@
 /**
- * OpenTelemetry spans for sessions, Keyv calls, exact hits and RPC, as children of the request's span.
- * Install: npm install ./tribeline-*.tgz express keyv @opentelemetry/api @opentelemetry/sdk-trace-node @opentelemetry/instrumentation-http
+ * OpenTelemetry spans for sessions, waits, Keyv calls, exact hits and RPC, as children of the request's span.
+ * Install: npm install ./tribeline-*.tgz express keyv @opentelemetry/api @opentelemetry/sdk-trace @opentelemetry/context-async-hooks @opentelemetry/instrumentation-http
  * Set CLUSTER_SECRET in both terminals to the same output of "openssl rand -base64 32".
  * Start, in two terminals: node opentelemetry.mjs node1 8080
  *                          node opentelemetry.mjs node2 8081
- * Then run "curl -c jar -b jar localhost:8080" and "curl localhost:8080/price",
+ * Then run "curl -c jar -b jar localhost:8080", the same with /login, and "curl localhost:8080/price",
  * and see their spans with "curl localhost:8080/spans".
  */
 import { tracingChannel } from 'node:diagnostics_channel'
-import { SpanStatusCode, trace } from '@opentelemetry/api'
+import { context, SpanStatusCode, trace } from '@opentelemetry/api'
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { HttpInstrumentation } from '@opentelemetry/instrumentation-http'
-import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import Keyv from 'keyv'
 import { createCluster, readSecrets } from 'tribeline'
 import { clusterSession } from 'tribeline/http'
@@ -18,13 +19,14 @@ import { KeyvTribeline } from 'tribeline/keyv'
 
 // In production, use your own setup with an OTLP exporter.
 const exporter = new InMemorySpanExporter()
-new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register()
+context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
+trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }))
 new HttpInstrumentation({ ignoreIncomingRequestHook: req => req.url === '/spans' }).enable()
 
 // Copy this block into your application. It works with every middleware and store.
 const tracer = trace.getTracer('tribeline')
 const spans = new WeakMap()
-for (const kind of ['session.load', 'session.commit', 'keyv', 'counters.exact', 'rpc.request']) {
+for (const kind of ['session.load', 'session.commit', 'wait', 'keyv', 'counters.exact', 'rpc.request']) {
   const channel = `tribeline.${kind}`
   tracingChannel(channel).subscribe({
     start(message) {
@@ -83,6 +85,10 @@ app.use(clusterSession({ cluster }))
 app.get('/', (req, res) => {
   req.session.visits = (req.session.visits ?? 0) + 1
   res.send(`${name}: visit ${req.session.visits}\n`)
+})
+app.get('/login', async (req, res) => {
+  await req.session.login('ann', { keep: ['visits'] })
+  res.send('hello ann\n')
 })
 const server = app.listen(Number(port))
 server.on('listening', () => console.log(`${name}: http://localhost:${port}/`))

@@ -1,5 +1,6 @@
 import { derive, isReady, type Lazy } from './collections/lazy.js'
 import { isNextBuild } from './next-build.js'
+import { traceWait } from './trace.js'
 import { Warnings } from './warnings.js'
 
 /** Something that needs a running cluster. The start begins at once, because a server without requests must hold copies too. */
@@ -29,20 +30,24 @@ export class EagerStart<T, Host extends object> {
       }
     })
     const waitsForUse = typeof cluster === 'function' && isNextBuild()
-    if (!isReady(cluster) && !waitsForUse) void this.wait()
+    if (!isReady(cluster) && !waitsForUse) this.#start().catch(() => {})
   }
 
   /** Rejects if the start fails, which a warning reports too. */
   get(): Promise<T> {
-    return this.#get().catch((error: unknown) => {
-      const reason = error instanceof Error ? error.message : String(error)
-      this.#warnings.emit('TRIBELINE_START_FAILED', `${this.#effect}, because the start failed: ${reason}`, reason)
-      throw error
-    })
+    return this.now === undefined ? traceWait('startup', this.#start()) : this.#start()
   }
 
   /** As {@link get}, but resolves with undefined if the start fails. Never rejects. */
   wait(): Promise<T | undefined> {
     return this.get().catch(() => undefined)
+  }
+
+  #start(): Promise<T> {
+    return this.#get().catch((error: unknown) => {
+      const reason = error instanceof Error ? error.message : String(error)
+      this.#warnings.emit('TRIBELINE_START_FAILED', `${this.#effect}, because the start failed: ${reason}`, reason)
+      throw error
+    })
   }
 }

@@ -59,7 +59,7 @@ export class StoreCounters {
 
   async ready(): Promise<Counters> {
     const counters = this.#start.now ?? (await this.#start.get())
-    await counters.ready
+    await (entriesOf(counters)?.untilReady() ?? counters.ready)
     return counters
   }
 

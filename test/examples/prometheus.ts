@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
+import { register } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import { adminHandler } from '../../lib/admin/index.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
@@ -15,8 +16,17 @@ function promtool(args: readonly string[], input = ''): void {
   console.log(`PASS promtool ${args.join(' ')}`)
 }
 
-promtool(['check', 'rules', RULES])
-promtool(['test', 'rules', 'examples/prometheus/alerts.test.yml'])
+// The script runs again for each client library, with a loader that hides the other one.
+const [, script, hidden] = process.argv
+if (hidden === undefined) {
+  promtool(['check', 'rules', RULES])
+  promtool(['test', 'rules', 'examples/prometheus/alerts.test.yml'])
+  for (const name of ['prom-client', '@prometheus-io/client'])
+    execFileSync(process.execPath, [script!, name], { stdio: 'inherit' })
+} else {
+  const hook = `export const resolve = (name, context, next) => next(name === '${hidden}' ? 'not-installed' : name, context)`
+  register(`data:text/javascript,${encodeURIComponent(hook)}`)
+}
 
 const join = loopbackGroup({ teardown: () => {} })
 const [a, b] = [await join('a'), await join('b')]
@@ -34,4 +44,4 @@ for (const text of scrapes) {
   promtool(['check', 'metrics'], text)
   for (const name of names) assert.match(text, new RegExp(`^${name}[{ ]`, 'm'))
 }
-console.log('PASS both scopes have a sample of each metric that a rule names')
+console.log(`PASS both scopes have a sample of each metric that a rule names${hidden ? `, without ${hidden}` : ''}`)

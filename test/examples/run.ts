@@ -66,7 +66,9 @@ const EXAMPLES: Readonly<Record<string, Servers | RegExp>> = {
       [0, '/', /^node1: visit 1$/],
       [1, '/', /^node2: visit 2$/],
       [1, '/', /^node2: visit 3$/],
-      [1, '/spans', /^(GET\n {2}tribeline\.session\.load .*\n {2}tribeline\.session\.commit .*"met"\}\n?){2}$/],
+      [1, '/spans', /^(GET\n(.*tribeline\.wait .*\n)?.*session\.load .*\n.*session\.commit .*"met"\}\n?){2}$/],
+      [1, '/login', /^hello ann$/],
+      [1, '/spans', /^GET\n(.*\n)* {2}tribeline\.wait .*"confirmation"/],
       [1, '/price', /^250$/],
       [
         1,

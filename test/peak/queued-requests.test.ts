@@ -1,6 +1,7 @@
 // What the request queue must not break. All members of a process share the queue, so these tests run one at a time.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { tracingChannel } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { createServer, IncomingMessage, type RequestListener, request, ServerResponse } from 'node:http'
 import { connect, createServer as createHttp2Server } from 'node:http2'
@@ -375,4 +376,33 @@ test.serial('stale sessions cause one warning, which names the remedy', async t 
   for (const _ of [1, 2]) t.is((await browser.at(atB!, '/')).text, '{"cart":1}')
   isLosing = false
   t.is(warnings.filter(message => /may lack its last change.*Add servers/.test(message)).length, 1)
+})
+
+test.serial('the wait in the queue is traced in the context of its request', async t => {
+  const cluster = await start(t)
+  const context = new AsyncLocalStorage<string>()
+  const [cache, limiter] = [new KeyvTribeline({ cluster }), new RateLimitStore({ cluster })]
+  const store = new TribelineStore({ cluster })
+  const middleware = session({ cluster, secret })
+  const calls: Record<string, (req: IncomingMessage, res: ServerResponse) => Promise<unknown>> = {
+    '/middleware': (req, res) => new Promise(resolve => middleware(req as never, res as never, resolve)),
+    '/store': () => new Promise(resolve => store.get('id', resolve)),
+    '/cache': () => cache.get('key'),
+    '/limiter': () => limiter.increment('key'),
+  }
+  await Promise.all([cache.get('key'), limiter.increment('key')])
+  const waits = tracingChannel('tribeline.wait')
+  const traced: string[] = []
+  const note = (message: unknown): unknown =>
+    traced.push(`${context.getStore()} ${(message as { cause: string }).cause}`)
+  waits.asyncEnd.subscribe(note)
+  t.teardown(() => void waits.asyncEnd.unsubscribe(note))
+  const port = await listen(t, (req, res) => {
+    void backlog(cluster, 1)
+    void context.run(req.url!, () => calls[req.url!]!(req, res).then(() => res.end()))
+  })
+  for (const url of Object.keys(calls)) {
+    await httpGet(port, url, {})
+    t.true(traced.includes(`${url} queue`), url)
+  }
 })

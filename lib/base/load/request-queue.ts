@@ -2,6 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { IncomingMessage } from 'node:http'
 import { QueueMap } from '../collections/queue-map.js'
 import type { Clock } from '../runtime/runtime.js'
+import { traceWait } from '../trace.js'
 import { hasUnreadBody, mustNotWait, pauseConnection } from './waiting-request.js'
 
 /** From this length of a turn on, the messages of the other members need extra time. */
@@ -138,13 +139,14 @@ export class RequestQueue {
     const turn = this.#turn ?? this.#beginTurn(nowMs, this.#callbacks)
     turn.arrived++
     const resume = request && (!mayDrop || hasUnreadBody(request)) ? pauseConnection(request) : undefined
-    return new Promise(resolve => {
+    const wait = new Promise<void>(resolve => {
       const release = (): void => {
         this.#released = request
         resolve(resume?.())
       }
       lane.set(release, nowMs)
     })
+    return traceWait('queue', wait)
   }
 
   /** As {@link enter}, for a store's call. A request's calls of one tick continue in one tick, because DataLoader batches by it. */

@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/runtime/runtime.js'
+import { traceWait } from '../../base/trace.js'
 import type { ReplicaOptions } from '../model/options.js'
 import type { Freshness } from './stall-fence.js'
 
@@ -65,7 +66,7 @@ export class FreshWaits {
 
   /** Resolves when the copy has caught up, or when the time is up. */
   wait(): Promise<void> {
-    return new Promise(resolve => {
+    const wait = new Promise<void>(resolve => {
       const end = (): void => {
         timer.cancel()
         this.#waiting.delete(end)
@@ -75,6 +76,7 @@ export class FreshWaits {
       this.#waiting.add(end)
       if (!this.#isWatching) void this.#watch()
     })
+    return traceWait('catch-up', wait)
   }
 
   async #watch(): Promise<void> {

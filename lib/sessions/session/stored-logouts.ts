@@ -1,4 +1,5 @@
 import { SessionUnavailableError } from '../../base/errors.js'
+import { traceWait } from '../../base/trace.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { StoredWrites } from '../../replication/stored-writes.js'
 import { ignorable } from './temporary.js'
@@ -18,7 +19,9 @@ const NOT_STORED =
 export function memberLogoutCheck(writes: StoredWrites): LogoutCheck {
   return logOut => {
     const { result, isStored } = writes.logOut(logOut)
-    return result === undefined || isStored === undefined ? result : unless(result, async () => !(await isStored()))
+    return result === undefined || isStored === undefined
+      ? result
+      : unless(result, async () => !(await traceWait('confirmation', isStored())))
   }
 }
 

@@ -1,4 +1,5 @@
 import { LoginRefusedError } from '../../base/errors.js'
+import { traceWait } from '../../base/trace.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import { MAX_INACTIVE, type RecordChange } from '../../replication/model/record-store.js'
@@ -116,7 +117,7 @@ export function distributedLogins(deps: StrategyDeps, backend: UsersBackend, def
     login(session, principal, policy, options) {
       if (policy.maxSessions === 0) return writer.write(session, principal, policy, options)
       checkDistributedPolicy(policy, '')
-      return limits.login(session, principal, policy, options)
+      return traceWait('confirmation', limits.login(session, principal, policy, options))
     },
     isInUse: signOn => isAwake(store, signOn),
     changed({ key, cause, names }, concernsUsers) {

@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer'
 import { processWide } from '../../base/library-copies.js'
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
 import { held, pollUntil, TimeLimit } from '../../base/runtime/time-limit.js'
+import { traceWait } from '../../base/trace.js'
 import { warn } from '../../base/warnings.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
@@ -175,6 +176,11 @@ export class Entries {
     return this.isReady && this.#waiting === 0 && this.fresh ? run(true) : this.#wait(run)
   }
 
+  /** {@link ready}, for a call of the application that must wait for it. */
+  untilReady(): Promise<void> {
+    return this.isReady ? this.ready : traceWait('catch-up', this.ready)
+  }
+
   /** Whether this copy knows that it may show a value which was deleted. */
   get hasMissedRemoval(): boolean {
     return this.shared.repair.missedRemovalAtMs !== undefined
@@ -188,7 +194,7 @@ export class Entries {
     this.#repaired ??= pollUntil(this.#clock, () => !this.hasMissedRemoval, leftMs).then(
       () => (this.#repaired = undefined),
     )
-    return held(this.#clock, this.#repaired)
+    return traceWait('catch-up', held(this.#clock, this.#repaired))
   }
 
   status(): EntriesStatus {
@@ -329,7 +335,7 @@ export class Entries {
 
   async #wait<T>(run: (isFresh: boolean) => T | Promise<T>): Promise<T> {
     this.#waiting++
-    await this.ready
+    await this.untilReady()
     return await runWhenFresh(
       () => this.fresh,
       () => this.#freshWaits.wait(),
