@@ -18,7 +18,7 @@ async function ended(site: Site<unknown>, command: SimulatedCommand) {
   return { code: command.code, out: command.out(), err: command.err() }
 }
 
-const piped = (site: Site<unknown>, text: string, ...args: string[]) =>
+const piped = (site: Site<unknown>, text: string | Uint8Array, ...args: string[]) =>
   ended(site, startCommandWith({ piped: text }, site, 'delete', '--stdin', ...args))
 
 const SKIPPED =
@@ -141,6 +141,46 @@ test('a list that is cut or empty says so on stderr, and an input that is cut de
     code: 1,
     out: 'Deleted 1 key of cache',
   })
+})
+
+const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le')
+const ENCODINGS: Record<string, (text: string) => Buffer> = {
+  'UTF-8': text => Buffer.from(text),
+  'UTF-8 with a byte order mark': text => Buffer.from(`\ufeff${text}`),
+  'UTF-16 as PowerShell writes it': text => utf16(`\ufeff${text}`),
+  'big-endian UTF-16': text => utf16(`\ufeff${text}`).swap16(),
+}
+for (const [title, encode] of Object.entries(ENCODINGS)) {
+  test(`a list with CRLF is read, unless it is cut: ${title}`, async t => {
+    const site = new Site(cluster => cluster.map('cache'))
+    const [map] = await site.begin(['a'])
+    for (const key of ['café', '緑茶 🍵', 'a\r\nb', '\u001b', 'product:7']) map.set(key, 1)
+    const { out } = await site.cli('keys', 'cache', '--list')
+    map.set('a', 1)
+    const list = encode(`${out}\n`.replaceAll('\n', '\r\n'))
+    for (const cut of [3, 4, 5]) t.like(await piped(site, list.subarray(0, -cut), 'cache'), { code: 2, out: '' })
+    t.deepEqual(await piped(site, list, 'cache'), { code: 0, out: 'Deleted 5 keys of cache', err: '' })
+    t.deepEqual([...map.keys()], ['a'])
+  })
+}
+
+test('a list in another encoding deletes nothing, and the error names the encodings that are read', async t => {
+  const site = new Site(cluster => cluster.map('cache'))
+  const [map] = await site.begin(['a'])
+  map.set('tea', 1)
+  const lists = {
+    'UTF-16 without a byte order mark': utf16('tea\r\n'),
+    'big-endian UTF-16 without a byte order mark': utf16('tea\r\n').swap16(),
+    'UTF-32': utf16('\ufeff\0t\0e\0a\0\n\0'),
+    'Latin-1': Buffer.from('tea\r\ncafé\r\n', 'latin1'),
+    'UTF-16 appended to UTF-8': Buffer.concat([Buffer.from('tea\n'), utf16('milk\r\n')]),
+  }
+  for (const [title, list] of Object.entries(lists)) {
+    const { code, err } = await piped(site, list, 'cache')
+    t.is(code, 2, title)
+    t.regex(err, /must be text in UTF-8, or in UTF-16 with a byte order mark/, title)
+  }
+  t.is(map.size, 1)
 })
 
 test('JSON keeps the structure of a value that has other types', async t => {

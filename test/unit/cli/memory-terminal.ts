@@ -8,10 +8,10 @@ export class MemoryTerminal implements Terminal {
   readonly warned: string[] = []
 
   showProgress: ((text: string) => void) | undefined
-  piped = ''
+  piped: string | Uint8Array = ''
 
   async *input(): AsyncIterable<Uint8Array> {
-    yield Buffer.from(this.piped)
+    yield typeof this.piped === 'string' ? Buffer.from(this.piped) : this.piped
   }
 
   print(text: string): void {
