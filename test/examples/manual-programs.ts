@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
 import { PostgresProcess } from '../../bench/harness/postgres-process.js'
 import { APPLICATION_BLOCKS, tryApplication } from './manual-application.js'
+import { tryBetterAuth } from './manual-better-auth.js'
 import { type Block, blocksOf, manualBlocks, SCRIPTS, scriptOf, TYPED_SERVER } from './manual-blocks.js'
 
 const ROOT = 'node_modules/tribeline'
@@ -432,6 +433,7 @@ else {
   writeFileSync('conf/server.xml', SERVER_XML)
   shell(codeOf('file-distribution.md sh 1'))
   if (isChosen('application')) await tryApplication(codeOf)
+  if (isChosen('better-auth')) await tryBetterAuth(codeOf)
   if (isChosen('tokens')) tryTokens()
   for (const page of Object.keys(SCRIPTS).filter(isChosen)) tryScript(page)
   for (const block of blocks.filter(({ name }) => isChosen(name))) {
