@@ -181,6 +181,8 @@ test('a list in another encoding deletes nothing, and the error names the encodi
     t.regex(err, /must be text in UTF-8, or in UTF-16 with a byte order mark/, title)
   }
   t.is(map.size, 1)
+  map.set('a\u001fb', 1)
+  t.like(await piped(site, 'a\u001fb\n', 'cache'), { code: 0, out: 'Deleted 1 key of cache' })
 })
 
 test('JSON keeps the structure of a value that has other types', async t => {
