@@ -53,7 +53,7 @@ export class Cookie {
 
   /** A `Set-Cookie` value. Throws a TypeError if a cookie cannot have these attributes. */
   serialize(name: string, value: string): string {
-    return stringifySetCookie(name, value, this.data as SerializeOptions)
+    return stringifySetCookie({ ...(this.data as SerializeOptions), name, value }, { encode: encodeURIComponent })
   }
 
   toJSON(): CookieData {
