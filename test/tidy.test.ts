@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { blocksOf, manualBlocks } from './examples/manual-blocks.js'
 import { filesBelow } from './helpers/files-below.js'
+import { latestPackages, UPSTREAMS } from './upstream/latest.js'
 
 /** A folder imports only from itself and from folders before it. The files directly in a folder come after its parts. */
 const FOLDERS = [
@@ -187,6 +188,19 @@ test('the npm scripts need no POSIX shell', t => {
   const scripts = Object.values<string>(JSON.parse(read('package.json')).scripts)
   t.deepEqual(
     scripts.filter(script => /(^|&& )\w+=|['$`;]|\.sh\b/.test(script)),
+    [],
+  )
+})
+
+test('the nightly job tests the latest release of each upstream in CONTRIBUTING.md, and of each dependency', t => {
+  const workflow = read('.github/workflows/ci.yml')
+  for (const list of ['packages', 'tests']) t.true(workflow.includes(`dist/test/upstream/latest.js ${list}`), list)
+  const installed = latestPackages()
+  for (const one of ['socket.io@latest', 'keyv6@npm:keyv@latest', 'cookie@latest']) t.true(installed.includes(one), one)
+  // A row without a test file needs a step of its own.
+  const hasStep = (name: string): boolean => workflow.includes(`dependencies.${name}=latest`)
+  t.deepEqual(
+    UPSTREAMS.filter(({ packages, tests }) => tests.length === 0 && !packages.some(hasStep)),
     [],
   )
 })

@@ -93,7 +93,8 @@ jobs:
       - run: npm ci --no-audit --no-fund
       - run: .ci/run --no-skip full ${{ matrix.group }}
 
-  # The private details that CONTRIBUTING.md lists, against the latest releases of Node and the libraries.
+  # The private details that CONTRIBUTING.md lists, against the latest releases of Node, the libraries and our dependencies.
+  # The packages and tests come from that page's table and from package.json.
   # Only this job is not pinned.
   latest:
     name: Latest releases
@@ -118,6 +119,10 @@ jobs:
       - name: Node and the other libraries
         if: ${{ !cancelled() }}
         run: |
-          npm install --no-save --ignore-scripts --legacy-peer-deps \
-            {fastify,@fastify/session,koa-session,@hono/node-server,redis,pg,classic-level,msgpackr,session-file-store}@latest
-          npx ava 'dist/test/upstream/*.test.js' dist/test/postgres/upstream.test.js dist/test/redis/servers.test.js
+          packages=$(node dist/test/upstream/latest.js packages)
+          tests=$(node dist/test/upstream/latest.js tests)
+          npm install --no-save --ignore-scripts --legacy-peer-deps $packages
+          npx ava --concurrency 1 $tests
+      - name: The quick tests with the latest dependencies
+        if: ${{ !cancelled() }}
+        run: npx ava
