@@ -11,7 +11,7 @@ import { type FetchSessionOptions, lazyGate, reportLost, respond, unlessTemporar
 
 /** Options of {@link sveltekitSession}. `filter`, `readOnly`, `onMoved` and `onError` get the `Request`. */
 export interface SvelteKitSessionOptions extends FetchSessionOptions {
-  /** Pass `building` of `$app/environment`. A build joins no group, and prerendered pages have no session. */
+  /** Pass `building` of `$app/env` (SvelteKit 2: `$app/environment`). A build joins no group, and prerendered pages have no session. */
   readonly building: boolean
 }
 
@@ -65,7 +65,7 @@ class StrangerExchange extends FetchExchange {
  * import { sharedCluster } from 'tribeline'
  * import { sveltekitSession } from 'tribeline/sveltekit'
  *
- * declare const building: boolean // import it from '$app/environment'
+ * declare const building: boolean // import it from '$app/env'
  * export const { init, handle } = sveltekitSession({ cluster: sharedCluster(() => ({ secret })), building })
  * ```
  */
@@ -73,7 +73,7 @@ export function sveltekitSession(options: SvelteKitSessionOptions): SvelteKitHoo
   checkNames(options, [...SESSION_OPTION_NAMES, 'building'])
   const { building, ...others } = options
   if (typeof building !== 'boolean')
-    throw new InvalidOptionError('building', "`building` of '$app/environment'", building)
+    throw new InvalidOptionError('building', "`building` of '$app/env' (SvelteKit 2: '$app/environment')", building)
   const getGate = lazyGate(others)
   const running = new AsyncLocalStorage<Visit>()
   return {
@@ -137,12 +137,12 @@ function isRedirect(error: unknown): boolean {
   return typeof (error as { location?: unknown } | undefined)?.location === 'string'
 }
 
-/** SvelteKit turns the redirect of a data request into this JSON, and would drop its cookies. */
+/** SvelteKit turns the redirect of a data request into this JSON, and would drop its cookies. SvelteKit 2 ignores `status`. */
 function asDataResponse(response: Response): Response {
   const { status } = response
   const location = response.headers.get('location')
   const cookies = response.headers.getSetCookie()
   if (status < 300 || status > 308 || location === null || cookies.length === 0) return response
   const headers = [['Cache-Control', 'private, no-store'], ...cookies.map(one => ['Set-Cookie', one])]
-  return Response.json({ type: 'redirect', location }, { headers: headers as [string, string][] })
+  return Response.json({ type: 'redirect', status, location }, { headers: headers as [string, string][] })
 }
