@@ -25,7 +25,7 @@ export interface HonoSession<Name extends string = 'session'> {
 const OUTER = Symbol('outer exchanges')
 
 /**
- * `app.mount` copies the `Request`, but passes `c.env` on. All clients may share that object, and a queue may mix their async
+ * Hono's `mount` copies the `Request`, but passes `c.env` on. All clients may share that object, and a queue may mix their async
  * contexts. So each request gets a proxy of its own, which leads to its exchange.
  */
 function withOuter(env: Record<string | symbol, unknown>, exchange: AnyExchange): object {
