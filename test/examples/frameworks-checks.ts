@@ -18,6 +18,7 @@ Object.assign(process.env, {
   CLUSTER_SECRET: secret,
   ADMIN_PASSWORD: secret,
   HOSTNAME: '127.0.0.1',
+  HOST: '127.0.0.1',
   NEXT_TELEMETRY_DISABLED: '1',
   NUXT_TELEMETRY_DISABLED: '1',
   DO_NOT_TRACK: '1',
@@ -133,12 +134,14 @@ function withForms(page: Page): Visitor {
   }
 }
 
+const greetedIn = (body: string): string | undefined => /hello\W+(\w+)/i.exec(body)?.[1]
+
 async function withJson(): Promise<Visitor> {
   const client = await request.newContext({ failOnStatusCode: true, extraHTTPHeaders: { connection: 'close' } })
   return {
     login: ({ url }) => client.post(`${url}/login/ann`),
     logout: ({ url }) => client.post(`${url}/logout`),
-    nameAt: async ({ url }) => (await (await client.get(url)).json()).hello,
+    nameAt: async ({ url }) => greetedIn(await (await client.get(url)).text()),
     cookies: async () => (await client.storageState()).cookies,
   }
 }
@@ -151,7 +154,7 @@ async function failOver(command: string, visitor: Visitor): Promise<Program> {
   // On a busy machine, a server can be ready before it has heard the other one's heartbeat.
   const cookie = async (): Promise<string> => (await visitor.cookies()).map(c => `${c.name}=${c.value}`).join('; ')
   const greeting = async (cookie: string): Promise<string | undefined> =>
-    /hello\W+(\w+)/i.exec(await (await fetch(two.url, { headers: { cookie, connection: 'close' } })).text())?.[1]
+    greetedIn(await (await fetch(two.url, { headers: { cookie, connection: 'close' } })).text())
   await until(async () => (await greeting(await cookie())) === 'ann')
   await visitor.logout(two)
 
@@ -375,15 +378,16 @@ async function next(proxy = 'proxy.ts', bundler = 'turbopack', edits?: number): 
 }
 
 /** What applications do beyond the example. */
-async function sveltekitInPractice({ url }: Program): Promise<void> {
+async function sveltekitInPractice({ url }: Program, major: number): Promise<void> {
   const stranger = () =>
     request.newContext({ baseURL: url, maxRedirects: 0, extraHTTPHeaders: { origin: url, accept: 'text/html' } })
   for (const path of ['/account', '/account/__data.json']) {
     for (const way of ['thrown', 'returned']) {
       const client = await stranger()
       const response = await client.get(`${path}?redirect=${way}`)
+      const status = major === 2 && way === 'thrown' ? {} : { status: 303 }
       if (path === '/account') assert.equal(response.status(), 303)
-      else assert.deepEqual(await response.json(), { type: 'redirect', location: '/shown' })
+      else assert.deepEqual(await response.json(), { type: 'redirect', ...status, location: '/shown' })
       assert.deepEqual(await (await client.get('/shown')).json(), { returnTo: way }, path)
     }
   }
@@ -403,7 +407,9 @@ async function sveltekitInPractice({ url }: Program): Promise<void> {
   }
 }
 
-async function sveltekit(): Promise<void> {
+async function sveltekit(major = 3): Promise<void> {
+  // The routes that the fixture adds have no types.
+  edit('tsconfig.json', '"strict"', '"checkJs": false, "strict"')
   const hooks = 'src/hooks.server.ts'
   edit(hooks, 'export const { init, handle }', 'const sessions')
   appendFileSync(
@@ -418,9 +424,22 @@ async function sveltekit(): Promise<void> {
   await build(group)
   const page = await openPage()
   const server = await failOver(scripts.start, withForms(page))
-  await sveltekitInPractice(server)
+  await sveltekitInPractice(server, major)
   await stopsCleanly(server, group)
   await survivesEdits(`${scripts.dev} --host 127.0.0.1 --port $PORT`, hooks, page, group)
+}
+
+/** With the import that the manual names for this version, and this version's configuration files. */
+async function sveltekit2(): Promise<void> {
+  edit('src/hooks.server.ts', '$app/env', '$app/environment')
+  edit('vite.config.js', '{ adapter: adapter() }', '')
+  writeFileSync(
+    'svelte.config.js',
+    "import adapter from '@sveltejs/adapter-node'\nexport default { kit: { adapter: adapter() } }",
+  )
+  const compilerOptions = { strict: true, skipLibCheck: true }
+  writeFileSync('tsconfig.json', JSON.stringify({ extends: './.svelte-kit/tsconfig.json', compilerOptions }))
+  await sveltekit(2)
 }
 
 async function nuxt(): Promise<void> {
@@ -447,6 +466,36 @@ async function nestjs(): Promise<void> {
   await Promise.all([stopsCleanly(server, group), saysDraining(server)])
 }
 
+/** Its packages are ES modules, which Jest loads only with this flag. */
+async function nestjs12(): Promise<void> {
+  edit('package.json', '"test": "jest"', '"test": "node --experimental-vm-modules node_modules/jest/bin/jest.js"')
+  await nestjs()
+}
+
+/** With the variable `CI`, srvx would ignore signals even without the option of the recipe. */
+async function drainsWithSrvx(group: Group): Promise<void> {
+  const server = await failOver(`-u CI ${scripts.start}`, await withJson())
+  await Promise.all([stopsCleanly(server, group), saysDraining(server)])
+}
+
+async function h3(): Promise<void> {
+  await drainsWithSrvx(await watch())
+}
+
+async function tanstack(): Promise<void> {
+  const group = await watch()
+  await build(group)
+  await drainsWithSrvx(group)
+}
+
+/** Hono 5. The other tests run Hono 4. */
+async function hono(): Promise<void> {
+  const group = await watch()
+  const server = await failOver(scripts.start, await withJson())
+  for (const way of ['routed', 'same', 'copied']) assert.equal(await server.get(`/${way}/shares`), '200 true', way)
+  await Promise.all([stopsCleanly(server, group), saysDraining(server)])
+}
+
 async function bun(): Promise<void> {
   const command = (options: ClusterOptions): string => `OPTIONS='${JSON.stringify(options)}' bun server.js`
   const refused = new Program(command({ secret }))
@@ -467,7 +516,8 @@ async function bun(): Promise<void> {
   }
 }
 
-const check = [next, next15, nuxt, sveltekit, nestjs, bun].find(({ name }) => name === process.argv[2])
+const checks = [next, next15, nuxt, sveltekit, sveltekit2, nestjs, nestjs12, tanstack, h3, hono, bun]
+const check = checks.find(({ name }) => name === process.argv[2])
 assert(check, 'There is no such example')
 await check()
 process.exit()
