@@ -18,7 +18,7 @@ const NEEDED: unique symbol = Symbol.for('tribeline.needed-cookies')
 const TWO_SESSIONS =
   'An inner request has got a session of its own, and its cookie has the same name. The client keeps only the outer one, so a ' +
   'login in the inner one can be lost. Give the inner middleware another name, or the same options and the same Request. With Hono, ' +
-  'use app.route, or use app.mount with replaceRequest: false and give the inner application its basePath'
+  'use app.route, or mount the inner application with replaceRequest: false and give it its basePath'
 
 const EXCHANGES: unique symbol = Symbol('exchanges')
 
