@@ -75,13 +75,13 @@ function ackLatencyText(members: Iterable<MemberReport>): string {
   return `${lines.join('\n')}\n`
 }
 
-/** `@prometheus-io/client` is the successor of prom-client, with the same classes. */
+/** `@prometheus-io/client` is the successor of prom-client, with the same classes. webpack would warn users who lack it. */
 async function promClient(): Promise<Pick<typeof import('prom-client'), 'Counter' | 'Gauge' | 'Registry'>> {
   try {
     return await import('prom-client')
   } catch (cause) {
     try {
-      return (await import('@prometheus-io/client')) as never
+      return (await import(/* webpackIgnore: true */ '@prometheus-io/client')) as never
     } catch {
       const message = 'Metrics need the package @prometheus-io/client or prom-client: npm install prom-client'
       throw new TribelineError('MISSING_PACKAGE', message, { cause })

@@ -11,7 +11,7 @@ export interface TraceMessage {
 export type EndTrace = (error?: unknown) => void
 
 /** Why a request waits; see monitoring.md. */
-export type WaitCause = 'confirmation' | 'catch-up' | 'load' | 'queue' | 'startup'
+export type WaitCause = 'confirmation' | 'catch-up' | 'load' | 'old-store' | 'queue' | 'startup'
 
 const waits = tracingChannel<unknown, TraceMessage & { readonly cause: WaitCause }>('tribeline.wait')
 

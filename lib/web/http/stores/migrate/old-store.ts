@@ -1,6 +1,7 @@
 import { SessionUnavailableError } from '../../../../base/errors.js'
 import type { Clock } from '../../../../base/runtime/runtime.js'
 import { TimeLimit } from '../../../../base/runtime/time-limit.js'
+import { traceWait } from '../../../../base/trace.js'
 import { Warnings } from '../../../../base/warnings.js'
 import { convertedClassIn, type OldData, withOldValues } from './copies.js'
 import type { ExpressSessionStore } from './options.js'
@@ -156,7 +157,8 @@ export class OldStore {
   }
 
   #call(method: Method, args: readonly unknown[]): Promise<unknown> {
-    return this.#within(method === 'clear' ? CLEAR_TIMEOUT_MS : TIMEOUT_MS, this.#send(method, args))
+    const timeoutMs = method === 'clear' ? CLEAR_TIMEOUT_MS : TIMEOUT_MS
+    return traceWait('old-store', this.#within(timeoutMs, this.#send(method, args)))
   }
 
   #send(method: Method, args: readonly unknown[]): Promise<unknown> {
