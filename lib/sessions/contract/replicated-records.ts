@@ -5,7 +5,7 @@ import type { RpcChannel, RpcHandler } from '../../channel/rpc/rpc-channel.js'
 import type { Topic, TopicListener } from '../../channel/topic.js'
 import type { TransferListener } from '../../replication/copy/local-copy.js'
 import { SharedLimits } from '../../replication/copy/shared-limits.js'
-import { type DerivedTables, derivedTables } from '../../replication/image/copy-image.js'
+import { derivedTables } from '../../replication/image/copy-image.js'
 import { HybridClock } from '../../replication/model/hybrid-clock.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from '../../replication/model/options.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
@@ -84,7 +84,7 @@ export class ReplicatedRecords {
   }
 
   /** Lets the replica send and take images; see `DerivedTables`. @internal */
-  useImages(settings: Pick<DerivedTables, 'release' | 'bytesMax' | 'queueBytes'>): void {
+  useImages(settings: { release: string; bytesMax: number; queueBytes: number }): void {
     const listeners = this.#listeners
     derivedTables.set(this.scope.replica, {
       ...settings,
