@@ -66,10 +66,11 @@ export function routingSuite(test: TestFn, adapter: Adapter): void {
     a.store.held = true
     await browser.get('/')
     b.store.held = true
-    const stale = browser.cookies.get(SEEN)?.split('~')[0]
+    // A value can repeat a token, to get another signature.
+    const named = (): string[] => [...new Set(browser.cookies.get(SEEN)?.split('~').slice(0, -1))]
+    const [stale] = named()
     await browser.at(second, '/')
-    const tokens = browser.cookies.get(SEEN)?.split('~').slice(0, -1)
-    t.deepEqual([tokens?.length, tokens?.[0]], [2, stale])
+    t.deepEqual([named().length, named()[0]], [2, stale])
     t.is((await browser.at(second, '/look')).text, '2 true')
     t.is((await browser.at(first, '/look')).text, '2 true', 'nor has the first what the second wrote')
     a.store.flush()
@@ -77,7 +78,7 @@ export function routingSuite(test: TestFn, adapter: Adapter): void {
     t.regex((await browser.at(first, '/look')).text, / false$/)
     t.regex((await browser.at(second, '/look')).text, / false$/)
     await browser.at(second, '/')
-    t.is(browser.cookies.get(SEEN)?.split('~').length, 2)
+    t.is(named().length, 1)
   })
 
   check('answers of two members to parallel requests leave both writes named, whichever comes last', async t => {
@@ -154,7 +155,8 @@ export function routingSuite(test: TestFn, adapter: Adapter): void {
     await browser.get('/')
     a.store.held = true
     await browser.get('/')
-    const [token, mac] = (browser.cookies.get(SEEN) as string).split('~') as [string, string]
+    const parts = (browser.cookies.get(SEEN) as string).split('~')
+    const [token, mac] = [parts[0]!, parts.at(-1)!]
     const forged = [
       `${'A'.repeat(22)}.5~${mac}`,
       `${token}~${'A'.repeat(22)}`,

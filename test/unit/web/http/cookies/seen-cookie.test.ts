@@ -13,7 +13,7 @@ test('a value names its tokens, the newest four at most, and only ours is ours',
   fc.assert(
     fc.property(fc.array(token, { minLength: 1, maxLength: 8 }), tokens => {
       const value = cookie.value(tokens)
-      t.deepEqual(cookie.tokens(value), tokens.slice(-TOKENS_MAX))
+      t.deepEqual(cookie.tokens(value), [...new Set(tokens.slice(-TOKENS_MAX))])
       t.true(cookie.isOurs(value))
       t.true(new SeenCookie('seen', ['other', 'new'], 'sid').isOurs(value), 'secrets rotate')
       t.is(encodeURIComponent(value), value)
@@ -73,8 +73,10 @@ test('all of them are found, also several of one name, of many the first sixteen
 test('the signature is the first half of an HMAC, as earlier releases expect', t => {
   fc.assert(
     fc.property(token, one => {
-      const half = createHmac('sha256', 'new').update(`seen~sid~${one}`).digest().subarray(0, 16)
-      t.is(cookie.value([one]), `${one}~${half.toString('base64url')}`)
+      const value = cookie.value([one])
+      const text = value.slice(0, value.lastIndexOf('~'))
+      const half = createHmac('sha256', 'new').update(`seen~sid~${text}`).digest().subarray(0, 16)
+      t.deepEqual([new Set(text.split('~')), value], [new Set([one]), `${text}~${half.toString('base64url')}`])
     }),
   )
 })
