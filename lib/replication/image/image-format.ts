@@ -1,7 +1,7 @@
 import { ProtocolError } from '../../base/errors.js'
 
 /** Increase it when a table changes what it saves. Releases never exchange images, so it only tells apart the builds between them. */
-export const LAYOUT = 3
+export const LAYOUT = 4
 
 /**
  * An image is a stream of frames. The first byte of each names its section. The blocks of each arena are a section of their own,
@@ -10,15 +10,15 @@ export const LAYOUT = 3
 export const Section = { known: 0, start: 1, values: 2, array: 3, end: 4, arenas: 5 } as const
 
 /**
- * Adds a frame to the checksum of an image. No member parses all records, so only the checksum shows damage to them. It is a sum, because
- * CRC-32 takes a tenth of a join with some builds of Node.
+ * Adds a frame to the checksum of an image. No member parses all records, so only the checksum shows damage to them. It is a weighted sum,
+ * because CRC-32 takes a tenth of a join with some builds of Node.
  */
 export function checksumWith(checksum: number, section: number, bytes: Uint8Array): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const words = bytes.length - (bytes.length % 4)
   let sum = (Math.imul(checksum, 31) + section + bytes.length) | 0
-  for (let at = 0; at < words; at += 4) sum = (sum + view.getInt32(at, true)) | 0
-  for (let at = words; at < bytes.length; at++) sum = (sum + bytes[at]!) | 0
+  for (let at = 0; at < words; at += 4) sum = ((sum << 5) - sum + view.getInt32(at, true)) | 0
+  for (let at = words; at < bytes.length; at++) sum = ((sum << 5) - sum + bytes[at]!) | 0
   return sum >>> 0
 }
 

@@ -16,7 +16,7 @@ import { ImageReader } from './image-reader.js'
 export class IncomingImage {
   /** In bytes. */
   received = 0
-  /** What the donor knew at its snapshot. */
+  /** What the donor knew at its snapshot. It is used before the image is complete, so it has a checksum of its own. */
   known: Known | undefined
   readonly #copy: LocalCopy
   readonly #image: CopyImage
@@ -24,6 +24,7 @@ export class IncomingImage {
   readonly #reader = new ImageReader()
   readonly #askedAtMs: number
   #checksum = 0
+  #uncheckedKnown: Known | undefined
   /** See `CopyImage.load`. */
   #recordBytes = 0
   #shiftMs = 0
@@ -73,7 +74,7 @@ export class IncomingImage {
   }
 
   #frame(section: number, bytes: Buffer): void {
-    if (section === Section.known) this.known = readKnown(decodeFields(bytes))
+    if (section === Section.known) this.#uncheckedKnown = readKnown(decodeFields(bytes))
     else if (section === Section.start) this.#start(JSON.parse(bytes.toString()))
     else if (section === Section.end) {
       const [wallMs, counter, checksum] = JSON.parse(bytes.toString())
@@ -84,9 +85,10 @@ export class IncomingImage {
     this.#checksum = checksumWith(this.#checksum, section, bytes)
   }
 
-  #start([recordBytes, idleClockMs, clusterMs]: [number, number, number]): void {
+  #start([recordBytes, idleClockMs, clusterMs, checksum]: [number, number, number, number]): void {
     const { idleClock, env } = this.#copy
-    checkImage([recordBytes, idleClockMs, clusterMs].every(Number.isFinite))
+    checkImage([recordBytes, idleClockMs, clusterMs].every(Number.isFinite) && checksum === this.#checksum)
+    this.known = this.#uncheckedKnown
     // The time on the way counts as idle, or each deployment would extend the sessions. Clocks can differ, so the request bounds it.
     const lateMs = Math.max(0, env.clusterTime() - (env.heartbeats?.clockLeadMs ?? 0) - clusterMs)
     this.#shiftMs = Math.max(this.#askedAtMs, idleClock.now() - lateMs) - idleClockMs

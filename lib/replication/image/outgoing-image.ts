@@ -101,9 +101,10 @@ export class OutgoingImage {
   /** They must be from the same turn as the snapshot. */
   #firstFrames(): ImageFrame[] {
     const { limits, idleClock, env } = this.#copy
+    const known: ImageFrame = [Section.known, Buffer.from(encodeFields(...knownFields(this.#known())))]
     return [
-      [Section.known, Buffer.from(encodeFields(...knownFields(this.#known())))],
-      valuesFrame(Section.start, [limits.records.bytes, idleClock.now(), env.clusterTime()]),
+      known,
+      valuesFrame(Section.start, [limits.records.bytes, idleClock.now(), env.clusterTime(), checksumWith(0, ...known)]),
     ]
   }
 

@@ -28,7 +28,7 @@ test('a new member loads an image, and needs nothing else', t => {
 
 test('the layout has not changed without its number', t => {
   const hash = createHash('sha256').update(new ImageGroup().image()).digest('hex').slice(0, 16)
-  t.deepEqual({ LAYOUT, hash }, { LAYOUT: 3, hash: '28235ea927bb4b87' })
+  t.deepEqual({ LAYOUT, hash }, { LAYOUT: 4, hash: 'a49166cfdf73efce' })
 })
 
 test('an image has no bytes of ended or overwritten records', t => {
