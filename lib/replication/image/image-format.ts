@@ -1,7 +1,7 @@
 import { ProtocolError } from '../../base/errors.js'
 
 /** Increase it when a table changes what it saves. Releases never exchange images, so it only tells apart the builds between them. */
-export const LAYOUT = 4
+export const LAYOUT = 5
 
 /**
  * An image is a stream of frames. The first byte of each names its section. The blocks of each arena are a section of their own,

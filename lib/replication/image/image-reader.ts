@@ -6,12 +6,15 @@ import type { TableImage } from '../records/table-image.js'
 import { checkImage, Section } from './image-format.js'
 
 const ARENAS_MAX = 32
+const SLOTS_MAX = 2 ** 22
 
 /** Collects the frames of an `ImageWriter`, and then loads tables from them. All methods throw if the image is damaged. */
 export class ImageReader implements TableImage {
   readonly isLoading = true
   /** The first one has the records. */
   readonly arenas: (RecordArena | undefined)[] = []
+  /** See `ImageWriter.slots`. It bounds the memory that a damaged block can take. */
+  slots = 0
   readonly #values: unknown[] = []
   readonly #arrays: ArrayBuffer[] = []
   readonly #taken = { values: 0, arrays: 0, arenas: 0 }
@@ -22,7 +25,7 @@ export class ImageReader implements TableImage {
   add(section: number, bytes: Buffer): void {
     if (section === Section.values) this.#values.push(...JSON.parse(bytes.toString()))
     else if (section === Section.array) this.#arrays.push(new Uint8Array(bytes).buffer)
-    else checkImage(this.#arenaAt(section - Section.arenas).append(bytes))
+    else checkImage(this.#arenaAt(section - Section.arenas).append(bytes, Math.min(this.slots, SLOTS_MAX)))
   }
 
   number(): number {

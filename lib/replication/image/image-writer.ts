@@ -19,6 +19,8 @@ export class ImageWriter implements TableImage {
   readonly isLoading = false
   /** The memory that the arrays need. Those that did not fit were not copied, so the image is then valid only in this turn. */
   bytes = 0
+  /** The most slots that an arena has. */
+  slots = 0
   readonly #memory: ArrayBuffer
   readonly #values: (string | number)[] = []
   readonly #arrays: NumberArray[] = []
@@ -47,6 +49,7 @@ export class ImageWriter implements TableImage {
   }
 
   arena(arena: RecordArena): RecordArena {
+    this.slots = Math.max(this.slots, arena.slots)
     this.#arenas.push(arena.snapshot(array => this.#copy(array)))
     return arena
   }

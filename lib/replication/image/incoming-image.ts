@@ -85,9 +85,10 @@ export class IncomingImage {
     this.#checksum = checksumWith(this.#checksum, section, bytes)
   }
 
-  #start([recordBytes, idleClockMs, clusterMs, checksum]: [number, number, number, number]): void {
+  #start([recordBytes, idleClockMs, clusterMs, slots, checksum]: [number, number, number, number, number]): void {
     const { idleClock, env } = this.#copy
-    checkImage([recordBytes, idleClockMs, clusterMs].every(Number.isFinite) && checksum === this.#checksum)
+    checkImage([recordBytes, idleClockMs, clusterMs, slots].every(Number.isFinite) && checksum === this.#checksum)
+    this.#reader.slots = slots
     this.known = this.#uncheckedKnown
     // The time on the way counts as idle, or each deployment would extend the sessions. Clocks can differ, so the request bounds it.
     const lateMs = Math.max(0, env.clusterTime() - (env.heartbeats?.clockLeadMs ?? 0) - clusterMs)

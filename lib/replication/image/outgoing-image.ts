@@ -84,7 +84,7 @@ export class OutgoingImage {
     new Uint8Array(this.#memory).fill(0, this.#mappedBytes, (this.#mappedBytes += STEP.bytes))
     if (!this.#packSome() || this.#mappedBytes < this.#memory.byteLength) return undefined
     const image = this.#image.save(this.#memory)
-    if (image.bytes <= this.#memory.byteLength) this.#frames = this.#framesOf(this.#firstFrames(), image)
+    if (image.bytes <= this.#memory.byteLength) this.#frames = this.#framesOf(this.#firstFrames(image), image)
     this.#memory = new ArrayBuffer(0)
     return undefined
   }
@@ -99,12 +99,18 @@ export class OutgoingImage {
   }
 
   /** They must be from the same turn as the snapshot. */
-  #firstFrames(): ImageFrame[] {
+  #firstFrames({ slots }: ImageWriter): ImageFrame[] {
     const { limits, idleClock, env } = this.#copy
     const known: ImageFrame = [Section.known, Buffer.from(encodeFields(...knownFields(this.#known())))]
     return [
       known,
-      valuesFrame(Section.start, [limits.records.bytes, idleClock.now(), env.clusterTime(), checksumWith(0, ...known)]),
+      valuesFrame(Section.start, [
+        limits.records.bytes,
+        idleClock.now(),
+        env.clusterTime(),
+        slots,
+        checksumWith(0, ...known),
+      ]),
     ]
   }
 

@@ -28,7 +28,7 @@ test('a new member loads an image, and needs nothing else', t => {
 
 test('the layout has not changed without its number', t => {
   const hash = createHash('sha256').update(new ImageGroup().image()).digest('hex').slice(0, 16)
-  t.deepEqual({ LAYOUT, hash }, { LAYOUT: 4, hash: 'a49166cfdf73efce' })
+  t.deepEqual({ LAYOUT, hash }, { LAYOUT: 5, hash: '01e5b2f60f365f6b' })
 })
 
 test('an image has no bytes of ended or overwritten records', t => {
