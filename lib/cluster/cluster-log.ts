@@ -94,15 +94,11 @@ export class ClusterLog {
     this.#transfers = undefined
     const fields = { transfers: transfers.finished, durationMs: Math.round(nowMs - transfers.sinceMs) }
     if (transfers.finished === 0) return
-    reason = transfers.reason
-    const method = reason === undefined ? 'image' : 'records'
-    const how =
-      method === 'image' ? "loaded an image of the donor's tables" : `copied record by record, because ${reason}`
-    this.record('TRIBELINE_TRANSFER_FINISHED', `has finished a state transfer. It has ${how}`, {
-      ...fields,
-      method,
-      ...(reason && { reason }),
-    })
+    const [how, method] =
+      transfers.reason === undefined
+        ? ["loaded an image of the donor's tables", { method: 'image' }]
+        : [`copied record by record, because ${transfers.reason}`, { method: 'records', reason: transfers.reason }]
+    this.record('TRIBELINE_TRANSFER_FINISHED', `has finished a state transfer. It has ${how}`, { ...fields, ...method })
   }
 
   /** Call when the last owner of some partitions has died. */
