@@ -6,6 +6,7 @@ import { writeToken } from '../../lib/sessions/session/write-token.js'
 import { SimRandom } from '../../lib/testing/sim-random.js'
 import { SeenCookie } from '../../lib/web/http/cookies/seen-cookie.js'
 import { Browser } from '../conformance/adapter-suite.js'
+import { adapters } from '../conformance/adapters.js'
 import { cartAt, frontEnds } from '../conformance/front-ends.js'
 import { EMBEDDED } from '../conformance/set-ups.js'
 import { SEED } from '../helpers/seed.js'
@@ -36,9 +37,9 @@ test('any text can be escaped for firewalls', t => {
   t.is(escapeSql('a---0x1f3'), 'a-!-!-0!x1f3')
 })
 
-test.serial(
-  'a member whose start time gives two dashes escapes them, and its response waits for all members',
-  async t => {
+// A store alone sets no helper cookies.
+for (const frontEnd of frontEnds.slice(0, adapters.length + 1)) {
+  test.serial(`${frontEnd.name}: a member whose start time gives two dashes escapes them`, async t => {
     const group = await EMBEDDED[0]!.start(t)
     const [, b, c] = group.web
     const spells = (ms: number): boolean =>
@@ -49,16 +50,16 @@ test.serial(
     await group.elapse(waitMs)
     const member = await group.settled(group.join('d'))
     await group.elapse(3_000)
-    const [here, there] = [await frontEnds[0]!.serve(t, member), await frontEnds[0]!.serve(t, c)]
+    const [here, there] = [await frontEnd.serve(t, member), await frontEnd.serve(t, c)]
     const browser = new Browser(here)
     await group.settled(cartAt(browser, here, '/?cart=tea'))
     group.delay(member, c, 100)
     await group.settled(cartAt(browser, here, '/?cart=milk'))
     const seen = [...browser.cookies].filter(([name]) => name.startsWith('tribeline_seen'))
     t.true(seen.length === 2 && seen.every(([, value]) => value.includes('-!-') && !REFUSED.test(value)))
-    t.is(await group.settled(cartAt(new Browser(0, [...browser.cookies].slice(0, 1)), there)), 'milk')
-    group.delay(member, c, 350)
-    await group.settled(cartAt(browser, here, '/?cart=rum'))
-    t.is(await group.settled(cartAt(browser, there)), 'rum')
-  },
-)
+    // The response has not waited for the slow member, which must therefore read the escaped cookie.
+    const others = [...browser.cookies].filter(([name]) => !name.startsWith('tribeline_'))
+    t.is(await group.settled(cartAt(new Browser(0, others), there)), 'tea')
+    t.is(await group.settled(cartAt(browser, there)), 'milk')
+  })
+}

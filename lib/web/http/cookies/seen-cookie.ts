@@ -26,6 +26,13 @@ const DECISIVE_VALUE = /^[\w-]{22}\.[0-9a-z]{1,11}~[0-9a-z]{1,9}~[\w-]{22}$/
 /** For how long a member that lacks a client's decisive write refuses that client. */
 export const DECISIVE_MS = 60_000
 
+/** What follows the value of these cookies in `Set-Cookie`. */
+export interface SeenEnd {
+  /** All but the lifetime. */
+  readonly attributes: string
+  readonly maxAgeMs: number | null
+}
+
 interface SeatValue {
   readonly seat: number
   readonly value: string
