@@ -281,6 +281,25 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
       }
     })
 
+    // With partitions, the member has heard that the old session has ended, and reloads it first.
+    if (mount === 'middleware' && (setUp.kind === 'delta' || EXTERNAL.includes(setUp))) {
+      test(`${title}: a guest's second click on another member writes at once`, async t => {
+        const group = await setUp.start(t)
+        const site = new AccountSite(group, mount, options)
+        const jar = await visitor(site)
+        const login =
+          (ms: number): Handler =>
+          async session => {
+            await group.sleep(ms)
+            const loggedIn = session().login('ann', LIST)
+            session().greeting = true
+            await loggedIn
+          }
+        await group.settled(Promise.all([site.send(new Map(jar), login(20), 0), site.send(jar, login(60), 1)]))
+        t.deepEqual(await site.visit(jar, show), ['ann', 'cart,greeting'])
+      })
+    }
+
     if (mount === 'middleware' && setUp !== TOMCAT) {
       test(`${title}: a double click survives a later changeId, and headers that do not wait for the login`, async t => {
         const group = await setUp.start(t)

@@ -59,11 +59,11 @@ export class ReplacingLogin {
 
   /** The request gets a session of its own, with the values that its handler could check. */
   async #keepListed(names: readonly string[]): Receipt {
-    const { old, sessions, repeats, isThere } = this.#call
+    const { old, terms, sessions, repeats, isThere } = this.#call
     const hadUser = principalIn(old) !== undefined
     const seen = old.isInvalidated ? [] : attributesOf(old, names)
-    // Only a second click on a member with a cache waits here, as it has done for the old session.
-    if (old.key !== undefined && !sessions.hasAllLocally && repeats?.replacing.length)
+    // On a member with a cache, a second click must load the first one to check its logout, or to share its sign-on.
+    if ((hadUser || terms.signOn) && old.key !== undefined && !sessions.hasAllLocally && repeats?.replacing.length)
       await Promise.all(repeats.replacing.map(login => this.#load(login)))
     const mayKeep = isThere(old) || (!old.isInvalidated && this.#isReplaced(hadUser))
     this.#followsEnd = old.key === undefined ? !repeats?.replacing.length : !mayKeep
