@@ -168,7 +168,7 @@ export class MemberHandOver {
     const { runtime, layer, log } = this.#deps
     const left = this.#missing.map(({ part, count }) => `${part}: ${count}`).join(', ')
     await inTime(runtime.clock, Promise.resolve(layer.storage?.stored?.()), STORE_MS)
-    const cause = `continues its graceful shutdown, because other members are still copying its last copies (${left})`
+    const cause = `continues its graceful shutdown, because it waits for other members to fetch its last copies (${left})`
     log.warn('TRIBELINE_LONG_DRAIN', `${cause}. If it is killed first, raise ${KILL_TIMEOUTS}`)
   }
 

@@ -37,6 +37,7 @@ export const OBSTACLES = {
   partitions: 'the sessions are not fully replicated',
   passivation: 'a disk passivates or removes idle sessions',
   listener: 'sessions.isAnonymous, or another listener of the store, must see each session',
+  shortfall: "sessions.onShortfall is 'throw', and a member confirms few writes while it waits for an image",
   records: 'this member has a copy already',
   clock: 'the clock of the donor is ahead',
   damaged: 'the image was damaged',

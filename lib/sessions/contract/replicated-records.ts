@@ -84,7 +84,7 @@ export class ReplicatedRecords {
   }
 
   /** Lets the replica send and take images; see `DerivedTables`. @internal */
-  useImages(settings: { release: string; bytesMax: number; queueBytes: number }): void {
+  useImages(settings: { release: string; bytesMax: number; queueBytes: number }, throwsOnShortfall: boolean): void {
     const listeners = this.#listeners
     derivedTables.set(this.scope.replica, {
       ...settings,
@@ -93,7 +93,10 @@ export class ReplicatedRecords {
         // The indexes then also have the records of the second store.
         if (this.store.isAttached) return 'partitions'
         if (listeners.lacksTables) return 'stopping'
-        return role === 'receiver' && listeners.needEach ? 'listener' : undefined
+        if (role === 'donor') return undefined
+        // A member that waits for an image confirms few writes, so requests on the other members would fail.
+        if (throwsOnShortfall) return 'shortfall'
+        return listeners.needEach ? 'listener' : undefined
       },
     })
   }

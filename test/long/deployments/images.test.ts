@@ -202,6 +202,7 @@ function diskOf(content: Map<string, Buffer>, more: Partial<DiskOptions> = {}): 
 const passivating = (): SessionsOptions => ({ storage: diskOf(new Map(), { passivateAfterMs: 1_000 }) })
 const WAYS: readonly (readonly [string, Record<string, SessionsOptions>, RegExp])[] = [
   ['a donor with isAnonymous', { donor: { isAnonymous: () => false } }, /^loaded an image/],
+  ['a member that throws on a shortfall', { member: { onShortfall: 'throw' } }, /because sessions.onShortfall/],
   ['a donor that passivates', { donor: passivating() }, /because a disk passivates/],
   ['a member that passivates', { member: passivating() }, /because a disk passivates/],
   ['partitions', { donor: { manager: 'backup' }, member: { manager: 'backup' } }, /because the sessions are not fully/],
