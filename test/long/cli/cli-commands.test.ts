@@ -246,7 +246,10 @@ test.serial('without a secret, a command finds the servers of this host; without
     '127.0.0.1:1',
   ])
   t.is(await nobody.ended, 3)
-  t.regex(nobody.errors(), /^No member of the group x was found on this host\. Without --secret-file, /m)
+  t.regex(
+    nobody.errors(),
+    /^No member of the group x was found on this host\. Without --secret-file, .* in CLUSTER_SECRET/m,
+  )
 })
 
 test.serial(

@@ -135,8 +135,22 @@ test('the only writer of a write is gone: told once, and nobody waits for it aga
     tour.sim.heal()
     await tour.sim.runUntil(() => tour.sim.node('b').cluster.members.length === 1, { within: 60_000 })
     t.deepEqual(await tour.visit('b', () => false), { stale: true, n: 1 })
+    t.is(outcomesOf(tour.sim.node('b').cluster.sessions).stale, 1)
     const { waits } = tour.stats
     for (const name of ['c', 'b', 'c']) t.deepEqual(await tour.visit(name, () => false), { stale: false, n: 1 })
     t.is(tour.stats.waits, waits)
+  }
+})
+
+test('after a restart of all members, a write of the earlier group counts as no stale session', async t => {
+  for (const seed of seeds(3)) {
+    const tour = new Tour(seed, { drop: 0, duplicate: 0, delay: 0, fullQueue: 0 })
+    await tour.sim.started(...NAMES)
+    await tour.visit('a', () => true)
+    for (const name of NAMES) tour.sim.crash(name)
+    await tour.sim.run(1_000)
+    await tour.sim.started(...NAMES)
+    t.is((await tour.visit('b', () => false)).n, 0)
+    t.is(outcomesOf(tour.sim.node('b').cluster.sessions).stale, 0)
   }
 })

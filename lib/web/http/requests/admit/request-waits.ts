@@ -125,7 +125,9 @@ export class RequestWaits {
       unseen: { lacking: isStale ? lacking : ALL_SEEN.lacking, refused },
       isStale,
     })
-    if (isStale && admission.kind === 'proceed') countStale(sessions)
+    // A write that ended with all members of an earlier group is no sign of an overload.
+    if (isStale && admission.kind === 'proceed' && lacking.some(({ token }) => sessions.isAwaited(token)))
+      countStale(sessions)
     return admission
   }
 
