@@ -39,7 +39,7 @@ test('any text can be escaped for firewalls', t => {
 
 // A store alone sets no helper cookies.
 for (const frontEnd of frontEnds.slice(0, adapters.length + 1)) {
-  test.serial(`${frontEnd.name}: a member whose start time gives two dashes escapes them`, async t => {
+  test.serial(`${frontEnd.name}: a member whose start time gives two dashes escapes them, and waits`, async t => {
     const group = await EMBEDDED[0]!.start(t)
     const [, b, c] = group.web
     const spells = (ms: number): boolean =>
@@ -57,9 +57,11 @@ for (const frontEnd of frontEnds.slice(0, adapters.length + 1)) {
     await group.settled(cartAt(browser, here, '/?cart=milk'))
     const seen = [...browser.cookies].filter(([name]) => name.startsWith('tribeline_seen'))
     t.true(seen.length === 2 && seen.every(([, value]) => value.includes('-!-') && !REFUSED.test(value)))
-    // The response has not waited for the slow member, which must therefore read the escaped cookie.
+    // A member of 0.7.0 would ignore the escaped cookies.
     const others = [...browser.cookies].filter(([name]) => !name.startsWith('tribeline_'))
-    t.is(await group.settled(cartAt(new Browser(0, others), there)), 'tea')
-    t.is(await group.settled(cartAt(browser, there)), 'milk')
+    t.is(await group.settled(cartAt(new Browser(0, others), there)), 'milk')
+    group.delay(member, c, 350)
+    await group.settled(cartAt(browser, here, '/?cart=rum'))
+    t.is(await group.settled(cartAt(browser, there)), 'rum')
   })
 }
