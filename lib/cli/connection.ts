@@ -59,7 +59,8 @@ export async function connected(
     if (!isFound) {
       const where = isSecured
         ? '. --group and the secret must be those of the members'
-        : ' on this host. Without --secret-file, other hosts are not asked. If the group has a secret, pass it with that flag or in CLUSTER_SECRET'
+        : ' on this host. Without --secret-file, other hosts are not asked. ' +
+          'If the group has a secret, pass it with that flag or in CLUSTER_SECRET'
       terminal.warn(`No member of the group ${options.group ?? 'tribeline'} was found${where}.`)
       terminal.warn(`To find out why: ${PROGRAM} doctor, with the same options`)
       return ExitCode.nobody
