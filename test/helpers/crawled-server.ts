@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { Agent, createServer, get } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { createCluster } from 'tribeline'
+import { AdminService, metricsText } from 'tribeline/admin'
 import { clusterSession, sessionOf } from 'tribeline/http'
 import { peakMiB } from '../../bench/harness/peak-memory.js'
 
@@ -37,10 +38,16 @@ const target = {
 const visit = async (path: string, cookie = '') =>
   (await once(get({ ...target, path, headers: { cookie } }), 'response'))[0].resume()
 const [cookie] = (await visit('/first')).headers['set-cookie']
+async function usage(): Promise<number> {
+  const { text } = await metricsText(AdminService.of(cluster))
+  return Number(/^tribeline_limit_usage_ratio\{.*kind="sessions"\} (.*)/m.exec(text)?.[1])
+}
 let refused = 0
 for (let bytes = 0; refused < 2_000 && bytes < 1e9; bytes += 20 * sessionBytes) {
   const responses = await Promise.all(Array.from({ length: 20 }, () => visit('/')))
   refused += responses.filter(({ statusCode }) => statusCode === 503).length
+  // The member checks its memory every two seconds, and this crawler could fill the last fifth between two checks.
+  if (warnings.length === 0 && (await usage()) > 0.85) await once(process, 'warning')
 }
 const { statusCode: existing } = await visit('/again', cookie)
 process.stdout.write(
