@@ -6,7 +6,7 @@ import { OLD_STORES, startServer } from '../deployments/old-stores.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { temporaryFolder } from '../helpers/temporary-folder.js'
 import type { Application } from './server.js'
-import { type Kind, Site } from './site.js'
+import { type Kind, type Server, Site } from './site.js'
 
 const MIXED: readonly Kind[] = ['browser', 'browser', 'browser', 'api', 'api', 'cache', 'limiter']
 const SHED = 'guest read: status 503'
@@ -62,6 +62,24 @@ for (const visitors of [60, 110]) {
       await site.rush(visitors, MIXED)
       await site.serve(3_000)
       await site.calm()
+      t.deepEqual(site.faults, {})
+    },
+  )
+}
+
+for (const guests of [16, 23]) {
+  test.serial(
+    `no request overtakes a write or a logout while ${guests} guests fill turns that are not split`,
+    async t => {
+      const site = new Site(t)
+      const [writer, , busy] = await site.add(3)
+      await site.rush(guests, ['guest'], busy)
+      await site.serve(100)
+      const choose = (page: string): Server => (page === 'read' || page === 'replay' ? busy! : writer!)
+      const visitor = async (kind: Kind): Promise<void> => {
+        for (let visits = 0; visits < 6; visits++) await site.visit(kind, choose)
+      }
+      await Promise.all((['api', 'api', 'api', 'browser', 'browser', 'browser'] as const).map(visitor))
       t.deepEqual(site.faults, {})
     },
   )

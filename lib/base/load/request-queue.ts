@@ -274,10 +274,10 @@ export class RequestQueue {
     const isWaitLong = this.waitMs >= OVERLOADED.waitMs
     if (isWaitLong) this.#longWaitAtMs = nowMs
     if (turnMs >= BUSY_TURN_MS) this.#busyAtMs = nowMs
-    // In a light overload the backlog comes and goes, and the messages must still be read first.
-    if (isWaitLong || (served > 0 && turnMs >= LONG_TURN_MS / 2)) this.engage()
-    // Results that arrive together have all continued before the first page renders, so only the next such turn can be split.
-    else if (turnMs >= LONG_TURN_MS && !this.engage(Math.min(turnMs, RECENT_MS))) this.#deps.prevented()
+    if (isWaitLong) this.engage()
+    // Node reads sockets in any order, so the next requests could overtake a write or a logout that has arrived during this turn.
+    else if (turnMs >= BUSY_TURN_MS && !this.engage(Math.min(turnMs, RECENT_MS)) && turnMs >= LONG_TURN_MS)
+      this.#deps.prevented()
     this.#turn = undefined
     this.#callbacks = 2 * served + SPARE_CALLBACKS
     if (!this.#isEmpty) this.#beginTurn(nowMs, this.#callbacks, otherMs < turnMs / 4)

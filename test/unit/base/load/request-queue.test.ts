@@ -12,6 +12,7 @@ class Loop {
   mayEngage = true
   overloads = 0
   prevented = 0
+  turns = 0
   callbacks: (() => void)[] = []
   /** The requests that the next turn reads. */
   readonly input: (() => unknown)[] = []
@@ -47,6 +48,7 @@ class Loop {
         this.nowMs = untilMs
       }
       const beganMs = this.nowMs
+      this.turns++
       this.nowMs += otherMs
       for (const request of this.input.splice(0)) {
         if (announces) this.queue.arrive({ headers: {} } as never)
@@ -78,19 +80,34 @@ test('two logins of 80 ms give the messages extra time, and no request waits', a
   }
   t.false(loop.queue.arrive({ headers: {} } as never))
   loop.input.push(login, login)
-  await loop.run(200)
+  await loop.run(320)
   t.true(loop.queue.arrive({ headers: {} } as never))
   login()
 })
 
+for (const turnMs of [40, 50, 100, 170, 200, 340, 400]) {
+  test(`after a turn of ${turnMs} ms, a request ${turnMs < 50 ? 'runs at once' : 'runs after the messages'}`, async t => {
+    const loop = new Loop()
+    const order: string[] = []
+    const request = (): unknown => loop.page().then(() => order.push('request'))
+    loop.input.push(...Array.from({ length: turnMs / 10 }, () => () => loop.page()))
+    await loop.run(turnMs)
+    loop.input.push(request, () => order.push('message'))
+    await loop.run(100)
+    t.deepEqual(order, turnMs < 50 ? ['request', 'message'] : ['message', 'request'])
+  })
+}
+
 for (const pageMs of [2, 10, 25, 40]) {
-  test(`at 70 % load with pages of ${pageMs} ms, hardly any request waits`, async t => {
+  test(`at 70 % load with pages of ${pageMs} ms, hardly any request waits for a later turn`, async t => {
     for (const seed of seeds(1)) {
       const [loop, random] = [new Loop(), new SimRandom(seed)]
       let [waited, nextMs] = [0, 0]
       for (let request = 0; request < 5_000; request++) {
         loop.input.push(async () => {
-          await loop.queue.enter('session')?.then(() => waited++)
+          const { turns } = loop
+          await loop.queue.enter('session')
+          if (loop.turns > turns) waited++
           loop.nowMs += pageMs
         })
         nextMs -= (Math.log((random.uint32() + 1) / 2 ** 32) * pageMs) / 0.7
