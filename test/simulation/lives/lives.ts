@@ -23,8 +23,10 @@ export interface Figures {
   readonly idleBytesPerS: number
   /** The mean of all bytes that are sent while a server starts. */
   readonly joinBytes: number
-  /** The mean time until a server is ready. */
+  /** The mean time until a server is ready, unless the last host to stop has gone dark. Such a start may wait for a timeout. */
   readonly startMs: number
+  /** The longest time of any start. */
+  readonly slowestStartMs: number
 }
 
 /** Replaces one server after the other. Returns the figures of each part, and the promises that were broken. */
@@ -44,14 +46,19 @@ export async function runLives(
       await fleet.sim.run(150)
     }
   }
+  let lastStop: 'drain' | 'kill' | 'dark' | undefined
   for (let life = 0; parts.length < PARTS && visitors.faults.length === 0; ) {
-    const starts = { count: 0, bytes: 0, ms: 0 }
+    const starts = { count: 0, bytes: 0, slowestMs: 0 }
+    const plainStarts = { count: 0, ms: 0 }
     const start = async (role: Role): Promise<void> => {
       const { bytes, now } = fleet
       await fleet.start(role)
       starts.count++
       starts.bytes += fleet.bytes - bytes
-      starts.ms += fleet.now - now
+      starts.slowestMs = Math.max(starts.slowestMs, fleet.now - now)
+      if (lastStop === 'dark') return
+      plainStarts.count++
+      plainStarts.ms += fleet.now - now
     }
     for (; life < (lives * (parts.length + 1)) / PARTS; life++) {
       const old = fleet.next(life)
@@ -59,7 +66,8 @@ export async function runLives(
       if (isSuccessorFirst) await start(old.role)
       // Just before the stop, so that a kill meets writes that were only just confirmed.
       await visitors.round()
-      await fleet.stop(old, fleet.random.pick(['drain', 'drain', 'kill', 'dark'] as const))
+      lastStop = fleet.random.pick(['drain', 'drain', 'kill', 'dark'] as const)
+      await fleet.stop(old, lastStop)
       if (isSuccessorFirst) continue
       await visitors.round()
       await start(old.role)
@@ -73,7 +81,8 @@ export async function runLives(
       heapKiB: Math.round(heapBytes() / 1_024),
       idleBytesPerS: Math.round(((fleet.bytes - bytes) * 1_000) / IDLE_MS),
       joinBytes: Math.round(starts.bytes / starts.count),
-      startMs: Math.round(starts.ms / starts.count),
+      startMs: Math.round(plainStarts.ms / plainStarts.count),
+      slowestStartMs: Math.round(starts.slowestMs),
     })
   }
   return { parts, faults: visitors.faults }
@@ -98,7 +107,7 @@ export function growthOf(parts: readonly Figures[]): string[] {
     Math.round(parts.slice(from, from + 3).reduce((sum, part) => sum + part.startMs, 0) / 3)
   const [middle, end] = [PARTS - 6, PARTS - 3]
   const allowedKiB = FILLING_KIB + SIMULATOR_KIB_PER_LIFE * (ranked(end, 'lives') - ranked(middle, 'lives'))
-  return (['heapKiB', 'idleBytesPerS', 'joinBytes', 'startMs'] as const).flatMap(name => {
+  return (['heapKiB', 'idleBytesPerS', 'joinBytes', 'startMs', 'slowestStartMs'] as const).flatMap(name => {
     // An idle group now and then closes origins, and then compares its records.
     const rank = name === 'idleBytesPerS' ? 0 : 1
     // A few slow starts decide the figure of one part, so all starts of the three parts count together.
