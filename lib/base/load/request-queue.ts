@@ -5,9 +5,12 @@ import type { Clock } from '../runtime/runtime.js'
 import { traceWait } from '../trace.js'
 import { hasUnreadBody, mustNotWait, pauseConnection } from './waiting-request.js'
 
-/** From this length of a turn on, the messages of the other members need extra time. */
+/**
+ * A turn of this length engages the queue. Node reads sockets in any order, so the next requests could overtake a write or a logout
+ * that has arrived during such a turn.
+ */
 const BUSY_TURN_MS = 50
-/** For how long a sign of load counts. */
+/** For how long a sign of load counts. Load comes in bursts, and not every long turn is measured. */
 const RECENT_MS = 2_000
 /** At first only turns beyond this length are split, so that an application that sheds load by the event loop delay sees that delay. */
 const LONG_TURN_MS = 350
@@ -73,7 +76,6 @@ export class RequestQueue {
   readonly #unmeasured = { idleMs: -1, sinceMs: 0, calls: 0 }
   /** Until then, all requests pass through the queue. They run at the end of a turn, after the messages of the other members. */
   #engagedUntilMs = -Infinity
-  #busyAtMs = -Infinity
   /** For how long requests have kept queueing. */
   #backlogMs = 0
   #longWaitAtMs = -Infinity
@@ -104,14 +106,15 @@ export class RequestQueue {
     return this.isServing ? this.#released : this.arriving
   }
 
-  /** Call it when a server has read a request. Returns whether the process is busy. */
+  /** Call it when a server has read a request. Returns whether the queue is engaged. */
   arrive(request: IncomingMessage): boolean {
     const nowMs = this.#deps.clock.monotonic()
     this.#beginTick({ arriving: request })
     this.#requestAtMs = nowMs
-    if (this.#isEngaged(nowMs - RECENT_MS)) this.#context.enterWith({})
+    const isEngaged = this.#isEngaged(nowMs)
+    if (isEngaged) this.#context.enterWith({})
     else this.#context.disable()
-    return nowMs - this.#busyAtMs < RECENT_MS || this.#isEngaged(nowMs)
+    return isEngaged
   }
 
   /** How long the oldest request has waited. */
@@ -133,7 +136,7 @@ export class RequestQueue {
       this.arrive(request)
       return undefined
     }
-    if (!this.#isEngaged(nowMs) && !(this.#measureTurn(nowMs) >= LONG_TURN_MS && this.engage(0))) return undefined
+    if (!this.#engageIfBusy(nowMs)) return undefined
     const lane = this.#lanes[LANES.indexOf(this.arriving ? 'new' : name)]!
     if (lane.size >= LANE_MAX) releaseOldest(lane)
     const turn = this.#turn ?? this.#beginTurn(nowMs, this.#callbacks)
@@ -166,8 +169,7 @@ export class RequestQueue {
     const lane = this.isServing || name === 'resumed' ? 'resumed' : this.arriving ? 'new' : name
     const [request, tick, resume] = [this.request, this.#tick ?? this.#beginTick({}), this.keepPaused()]
     // A page that only writes may have rendered before this call.
-    const nowMs = this.#deps.clock.monotonic()
-    if (!this.#isEngaged(nowMs)) this.#measureTurn(nowMs)
+    this.#engageIfBusy(this.#deps.clock.monotonic())
     if (resume !== undefined) result.then(resume, resume)
     return result.then(value => this.enterTogether(lane, request, tick)?.then(() => value) ?? value)
   }
@@ -178,13 +180,13 @@ export class RequestQueue {
   }
 
   /** Has the next requests wait, if that is allowed. Call it when many are about to continue at once. */
-  engage(forMs: number = RECENT_MS): boolean {
+  engage(): boolean {
     const nowMs = this.#deps.clock.monotonic()
     if (!this.#isEngaged(nowMs)) {
       if (!this.#deps.mayEngage()) return false
       this.#backlogMs = 0
     }
-    this.#engagedUntilMs = Math.max(this.#engagedUntilMs, nowMs + forMs)
+    this.#engagedUntilMs = nowMs + RECENT_MS
     return true
   }
 
@@ -200,6 +202,11 @@ export class RequestQueue {
     return nowMs < this.#engagedUntilMs || (this.#turn !== undefined && !this.#isEmpty)
   }
 
+  /** Returns whether the queue is engaged now. */
+  #engageIfBusy(nowMs: number): boolean {
+    return this.#isEngaged(nowMs) || (this.#measureTurn(nowMs) >= BUSY_TURN_MS && this.engage())
+  }
+
   #beginTick(tick: Tick): Tick {
     const { clock } = this.#deps
     // A callback that a promise schedules comes after all other promises, and before the next socket is read.
@@ -212,10 +219,7 @@ export class RequestQueue {
   #measureTurn(nowMs: number): number {
     // A process that only runs jobs is left alone.
     if (nowMs - this.#requestAtMs > RECENT_MS) return 0
-    if (this.#turn !== undefined) {
-      if (nowMs - this.#turn.beganMs >= BUSY_TURN_MS) this.#busyAtMs = nowMs
-      return nowMs - this.#turn.beganMs
-    }
+    if (this.#turn !== undefined) return nowMs - this.#turn.beganMs
     const work = this.#unmeasured
     const idleMs = this.#deps.clock.idleMs()
     if (idleMs === work.idleMs) {
@@ -273,11 +277,7 @@ export class RequestQueue {
     const turnMs = nowMs - beganMs
     const isWaitLong = this.waitMs >= OVERLOADED.waitMs
     if (isWaitLong) this.#longWaitAtMs = nowMs
-    if (turnMs >= BUSY_TURN_MS) this.#busyAtMs = nowMs
-    if (isWaitLong) this.engage()
-    // Node reads sockets in any order, so the next requests could overtake a write or a logout that has arrived during this turn.
-    else if (turnMs >= BUSY_TURN_MS && !this.engage(Math.min(turnMs, RECENT_MS)) && turnMs >= LONG_TURN_MS)
-      this.#deps.prevented()
+    if ((isWaitLong || turnMs >= BUSY_TURN_MS) && !this.engage() && turnMs >= LONG_TURN_MS) this.#deps.prevented()
     this.#turn = undefined
     this.#callbacks = 2 * served + SPARE_CALLBACKS
     if (!this.#isEmpty) this.#beginTurn(nowMs, this.#callbacks, otherMs < turnMs / 4)

@@ -72,29 +72,32 @@ test('below saturation, no request waits and no callback is scheduled', async t 
   }
 })
 
-test('two logins of 80 ms give the messages extra time, and no request waits', async t => {
-  const loop = new Loop()
-  const login = (): void => {
-    t.is(loop.queue.enter('session'), undefined)
-    loop.nowMs += 80
-  }
-  t.false(loop.queue.arrive({ headers: {} } as never))
-  loop.input.push(login, login)
-  await loop.run(320)
-  t.true(loop.queue.arrive({ headers: {} } as never))
-  login()
-})
+/** A request and then a message arrive in one turn. Returns which of them is handled first. */
+async function firstOf(loop: Loop): Promise<string> {
+  const order: string[] = []
+  const request = (): unknown => loop.page().then(() => order.push('request'))
+  loop.input.push(request, () => order.push('message'))
+  await loop.run(100)
+  return order[0]!
+}
 
 for (const turnMs of [40, 50, 100, 170, 200, 340, 400]) {
-  test(`after a turn of ${turnMs} ms, a request ${turnMs < 50 ? 'runs at once' : 'runs after the messages'}`, async t => {
+  const first = turnMs < 50 ? 'request' : 'message'
+  test(`after a turn of ${turnMs} ms, the ${first} comes first`, async t => {
     const loop = new Loop()
-    const order: string[] = []
-    const request = (): unknown => loop.page().then(() => order.push('request'))
     loop.input.push(...Array.from({ length: turnMs / 10 }, () => () => loop.page()))
     await loop.run(turnMs)
-    loop.input.push(request, () => order.push('message'))
-    await loop.run(100)
-    t.deepEqual(order, turnMs < 50 ? ['request', 'message'] : ['message', 'request'])
+    t.is(await firstOf(loop), first)
+  })
+}
+
+for (const calmMs of [0, 100, 500, 1_500, 2_100]) {
+  const first = calmMs < 2_000 ? 'message' : 'request'
+  test(`${calmMs} ms after a burst, the ${first} comes first`, async t => {
+    const loop = new Loop()
+    loop.input.push(...Array.from({ length: 12 }, () => () => loop.page()))
+    await loop.run(120 + calmMs)
+    t.is(await firstOf(loop), first)
   })
 }
 
