@@ -97,6 +97,7 @@ for (const calmMs of [0, 100, 500, 1_500, 2_100]) {
     const loop = new Loop()
     loop.input.push(...Array.from({ length: 12 }, () => () => loop.page()))
     await loop.run(120 + calmMs)
+    t.is(loop.queue.arrive({ headers: {} } as never), calmMs < 2_000, 'whether the messages get extra time')
     t.is(await firstOf(loop), first)
   })
 }
