@@ -206,23 +206,30 @@ for (const [title, stepOf] of Object.entries(STEPS)) {
   }
 }
 
-test.serial('a call that the handler does not await leaves its connection usable', async t => {
-  const cluster = await start(t)
-  const cache = new KeyvTribeline({ cluster })
-  await cache.get('key')
-  let read: Promise<unknown> | undefined
-  const port = await listen(t, (_req, res) => {
-    read ??= Promise.all([backlog(cluster, 25), cache.get('key')])
-    res.end(String(queueOf(cluster)!.waitMs > 0))
+for (const when of ['before', 'after']) {
+  test.serial(`a call that is not awaited, ${when} the response has ended, leaves its connection usable`, async t => {
+    const cluster = await start(t)
+    const cache = new KeyvTribeline({ cluster })
+    await cache.get('key')
+    let read: Promise<unknown> | undefined
+    const listeners = new Set<number>()
+    const port = await listen(t, (req, res) => {
+      listeners.add(req.socket.listenerCount('resume'))
+      const call = (): unknown => (read ??= Promise.all([backlog(cluster, 25), cache.get('key')]))
+      if (when === 'before') call()
+      res.end(String(queueOf(cluster)!.waitMs > 0))
+      call()
+    })
+    const socket = new Socket().connect(port, '127.0.0.1')
+    await once(socket, 'connect')
+    for (const isQueued of [when === 'before', true]) {
+      socket.write('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')
+      t.is(String(await once(socket, 'data')).split('\r\n\r\n')[1], String(isQueued))
+    }
+    t.is(listeners.size, 1)
+    await read
   })
-  const socket = new Socket().connect(port, '127.0.0.1')
-  await once(socket, 'connect')
-  for (const _ of [1, 2]) {
-    socket.write('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')
-    t.regex(String(await once(socket, 'data')), /true$/)
-  }
-  await read
-})
+}
 
 test.serial('over HTTP/2, a request waits only if it has no unread body and is no event stream', async t => {
   const cluster = await start(t)

@@ -141,11 +141,13 @@ export class RequestQueue {
     if (lane.size >= LANE_MAX) releaseOldest(lane)
     const turn = this.#turn ?? this.#beginTurn(nowMs, this.#callbacks)
     turn.arrived++
-    const resume = request && (!mayDrop || hasUnreadBody(request)) ? pauseConnection(request) : undefined
+    let resume = request && (!mayDrop || hasUnreadBody(request)) ? pauseConnection(request) : undefined
     const wait = new Promise<void>(resolve => {
       const release = (): void => {
         this.#released = request
         resolve(resume?.())
+        // A lane's discarded hash tables keep this function until a major garbage collection, so it must not keep the request.
+        request = resume = undefined
       }
       lane.set(release, nowMs)
     })

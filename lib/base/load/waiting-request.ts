@@ -32,11 +32,11 @@ export function pendingResponseOf(request: IncomingMessage | undefined): ServerR
 
 /**
  * When Node sees that a client has hung up, it emits `close`, and discards the unread body and the client's address. A handler that
- * starts later would miss all three. So the connection is not read until the result is called, or the response is sent.
+ * starts later would miss all three. So the connection is not read until the result is called, or the response has ended.
  */
 export function pauseConnection(request: IncomingMessage | undefined): (() => void) | undefined {
   const response = pendingResponseOf(request)
-  if (response === undefined) return undefined
+  if (response === undefined || response.writableEnded) return undefined
   const { socket } = response.req
   const waits = pauses.get(response) ?? new Set()
   const resume = (): void => void (waits.delete(resume) && waits.size === 0 && socket.resume())
@@ -46,7 +46,8 @@ export function pauseConnection(request: IncomingMessage | undefined): (() => vo
     // The socket remembers the address, which the operating system forgets if the client resets the connection.
     void socket.remoteAddress
     socket.on('resume', pause)
-    response.once('finish', () => {
+    // Not `finish`, to which Node listens too. V8 can put an array of listeners into the old generation, where it keeps the response.
+    response.on('prefinish', () => {
       socket.off('resume', pause)
       for (const end of waits) end()
     })
