@@ -1,7 +1,7 @@
 import { hash, randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import test from 'ava'
-import { type Cluster, createCluster } from '../../lib/index.js'
+import { type Cluster, CountUnavailableError, createCluster } from '../../lib/index.js'
 import { entriesOf } from '../../lib/state/entries/entries.js'
 import { ThrottlerStorageTribeline } from '../../lib/state/nestjs-throttler.js'
 import { RateLimiterTribeline } from '../../lib/state/rate-limiter-flexible.js'
@@ -274,4 +274,36 @@ test('the recipe for login codes accepts a code once, also on a member that was 
   group.partition(['a', 'b'], ['c'])
   await group.run(15_000)
   t.deepEqual([await done(a.redeemCode(third)), await done(c.redeemCode(third))], ['eve', undefined])
+})
+
+/** Loads the recipe of a rate limiter. The result counts a hit, and tells whether it is within a limit of 100. */
+function limiterOf(title: string, cluster: Cluster): (key: string) => Promise<boolean> {
+  const [, code = ''] = /```mjs\n(.*?)```/s.exec(RECIPES.find(text => text.startsWith(title))!)!
+  const result =
+    title === 'better-auth'
+      ? 'async key => (await consume(key, { window: 60, max: 100 })).allowed'
+      : 'key => new Promise(resolve => new Store().incr(key, (_, hits) => resolve(hits?.current <= 100), 60_000))'
+  return new Function('cluster', 'hash', `${code.replace(/^import .*|^await app.*/gm, '')}; return ${result}`)(
+    cluster,
+    hash,
+  )
+}
+
+for (const title of ['better-auth', '@fastify/rate-limit']) {
+  for (const fault of ['crash', 'pause'] as const) {
+    test(`the recipe for ${title} allows the hits that are under way at the ${fault} of a member`, async t => {
+      const group = new StateGroup()
+      const [allows] = (await group.inOrder('a', 'b', 'c')).map(cluster => limiterOf(title, cluster))
+      await group.run(1_000)
+      const results = Promise.all(Array.from({ length: 30 }, (_, n) => allows!(`key ${n}`)))
+      group[fault]('b')
+      t.deepEqual(await group.within(10_000, results), Array(30).fill(true))
+    })
+  }
+}
+
+// A rejection would end the process, because the handler of better-auth passes it on to Node's server.
+test('the recipe for better-auth refuses a hit that no member can count', async t => {
+  const counters = () => ({ add: () => Promise.reject(new CountUnavailableError('b')) })
+  t.false(await limiterOf('better-auth', { counters } as never)('ann'))
 })
