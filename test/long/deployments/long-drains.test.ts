@@ -142,8 +142,9 @@ for (const seed of new Set([SEED, 2])) {
     `backup: a started member takes last copies that otherwise only a starting one has, seed ${seed}`,
     async t => {
       const group = await new SmallContainers('backup', seed).begin(named('old', 4))
-      // The new members get their copies, but their start then waits for 30 s.
-      const incomplete = sinon.stub(Partitions.prototype, 'incomplete').get(() => 1)
+      // The new members get their copies, but their start never ends. It must seem to advance, or it would time out after 30 s.
+      let left = 1e9
+      const incomplete = sinon.stub(Partitions.prototype, 'incomplete').get(() => left--)
       t.teardown(() => incomplete.restore())
       const added = named('new', 3).map(name => group.sim.start(name))
       await group.sim.run(15_000)
