@@ -1,10 +1,10 @@
-import { hash, randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { type Cluster, CountUnavailableError, createCluster } from '../../lib/index.js'
 import { entriesOf } from '../../lib/state/entries/entries.js'
 import { ThrottlerStorageTribeline } from '../../lib/state/nestjs-throttler.js'
 import { RateLimiterTribeline } from '../../lib/state/rate-limiter-flexible.js'
+import { RECIPES, runRecipe } from '../helpers/recipes.js'
 import { StateGroup } from '../helpers/state-group.js'
 
 const YEAR = { windowMs: 366 * 86_400_000 }
@@ -238,8 +238,6 @@ test('leave waits for the exact hits that are under way', async t => {
   t.like(await group.within(1, hit), { count: 1 })
 })
 
-const RECIPES = readFileSync('lib/docs/guides/replacing-redis.md', 'utf8').split(/^## /m).slice(1)
-
 test('the table of supported versions has the package of each recipe for replacing Redis', t => {
   const table = readFileSync('lib/docs/reference/versions.md', 'utf8')
   const packages = RECIPES.flatMap(recipe => recipe.match(/@(nestjs|fastify)\/[\w-]+|better-auth/g) ?? [])
@@ -248,14 +246,14 @@ test('the table of supported versions has the package of each recipe for replaci
 })
 
 test('the recipe for login codes accepts a code once, also on a member that was paused or is cut off', async t => {
-  const code = /```mjs\n(.*?)```/s
-    .exec(RECIPES.find(text => text.startsWith('Login codes'))!)![1]!
-    .replace(/^import .*/m, '')
-  const load = new Function('cluster', 'hash', 'randomBytes', `${code}; return { issueCode, redeemCode }`)
   type Recipe = Record<'issueCode' | 'redeemCode', (text: string) => Promise<string | undefined>>
   const group = new StateGroup()
   const members = await group.inOrder('a', 'b', 'c')
-  const [a, b, c] = members.map(cluster => load(cluster, hash, randomBytes)) as [Recipe, Recipe, Recipe]
+  const [a, b, c] = members.map(cluster => runRecipe('Login codes', cluster, '{ issueCode, redeemCode }')) as [
+    Recipe,
+    Recipe,
+    Recipe,
+  ]
   const done = <T>(call: Promise<T>): Promise<T> => group.within(10_000, call)
   await group.run(1_000)
   const [first, second, third] = (await done(Promise.all(['ann', 'bob', 'eve'].map(a.issueCode)))) as [
@@ -278,15 +276,11 @@ test('the recipe for login codes accepts a code once, also on a member that was 
 
 /** Loads the recipe of a rate limiter. The result counts a hit, and tells whether it is within a limit of 100. */
 function limiterOf(title: string, cluster: Cluster): (key: string) => Promise<boolean> {
-  const [, code = ''] = /```mjs\n(.*?)```/s.exec(RECIPES.find(text => text.startsWith(title))!)!
   const result =
     title === 'better-auth'
       ? 'async key => (await consume(key, { window: 60, max: 100 })).allowed'
       : 'key => new Promise(resolve => new Store().incr(key, (_, hits) => resolve(hits?.current <= 100), 60_000))'
-  return new Function('cluster', 'hash', `${code.replace(/^import .*|^await app.*/gm, '')}; return ${result}`)(
-    cluster,
-    hash,
-  )
+  return runRecipe(title, cluster, result)
 }
 
 for (const title of ['better-auth', '@fastify/rate-limit']) {

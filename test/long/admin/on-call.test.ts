@@ -1,5 +1,4 @@
 import { tracingChannel } from 'node:diagnostics_channel'
-import { readFileSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import Keyv from 'keyv'
 import Keyv6 from 'keyv6'
@@ -9,6 +8,7 @@ import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { ThrottlerStorageTribeline } from '../../../lib/state/nestjs-throttler.js'
 import { RateLimitStore } from '../../../lib/state/rate-limit.js'
 import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
+import { runRecipe } from '../../helpers/recipes.js'
 import { startCommand } from '../../helpers/simulated-commands.js'
 import { Site } from './on-call-site.js'
 
@@ -491,18 +491,15 @@ test.serial('Keyv calls, exact hits and RPC are traced, without keys or values',
 })
 
 test('the blocks of the recipes for Fastify and better-auth can be found, and long keys are still hashed', async t => {
-  const page = readFileSync('lib/docs/guides/replacing-redis.md', 'utf8')
-  const recipe = async (title: string, result: string, cluster: Cluster) => {
-    const [, code = ''] = new RegExp(`^## ${title}$.*?\`\`\`mjs\\n(.*?)\`\`\``, 'ms').exec(page) ?? []
-    const body = code.replace(/^import .*|^await app.*/gm, '')
-    return new Function('cluster', 'hash', `${body}\nreturn ${result}`)(cluster, (await import('node:crypto')).hash)
-  }
   const site = new Site(cluster => cluster)
   const [a] = await site.begin(['a'])
-  const store = (await recipe('@fastify/rate-limit', 'new Store()', a)).child({
-    routeInfo: { method: 'POST', url: '/login' },
-  })
-  const consume = await recipe('better-auth', 'consume', a)
+  type Call = (...args: unknown[]) => Promise<unknown>
+  const store = runRecipe<{ incr: Call }>(
+    '@fastify/rate-limit',
+    a,
+    "new Store().child({ routeInfo: { method: 'POST', url: '/login' } })",
+  )
+  const consume = runRecipe<Call>('better-auth', a, 'consume')
   await site.run(1_000)
   for (const key of ['192.0.2.7', 'x'.repeat(5_000)]) {
     await site.done(new Promise(resolve => store.incr(key, resolve, 60_000)))
