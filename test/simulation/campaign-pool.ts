@@ -1,6 +1,7 @@
 import { Worker } from 'node:worker_threads'
 import { runDiskSeed } from './disk/disk-run.js'
 import { runHttpSeed } from './http/http-run.js'
+import type { LimitChoice } from './limits/small-limits.js'
 import { killMutant, type MutantResult, type RuleName } from './mutants.js'
 import type { PaceName } from './pace.js'
 import { type PlacedResult, runPlacedSeed } from './placement/placed-campaign.js'
@@ -49,15 +50,16 @@ export function runTask(task: Task): Promise<Outcome> {
 
 /**
  * Runs tasks on so many threads and hands their outcomes over in the order of the tasks, whichever ends first, so that
- * a campaign's figures do not depend on the threads.
+ * a campaign's figures do not depend on the threads. Small `limits` need a worker thread, because they change how the library is loaded.
  */
 export async function runTasks(
   tasks: Iterable<Task>,
   threads: number,
   each: (outcome: Outcome, task: Task) => void,
+  limits?: LimitChoice,
 ): Promise<void> {
   const source = tasks[Symbol.iterator]()
-  if (threads < 2) {
+  if (threads < 2 && limits === undefined) {
     for (let next = source.next(); next.done !== true; next = source.next()) each(await runTask(next.value), next.value)
     return
   }
@@ -74,7 +76,8 @@ export async function runTasks(
       }
     }
   }
-  const workers = Array.from({ length: threads }, () => new Worker(new URL('./campaign-worker.js', import.meta.url)))
+  const url = new URL('./campaign-worker.js', import.meta.url)
+  const workers = Array.from({ length: threads }, () => new Worker(url, { workerData: limits }))
   try {
     await Promise.all(workers.map(work))
   } finally {

@@ -1,3 +1,4 @@
+import { type LimitChoice, limitsArgument } from './limits/small-limits.js'
 import { EXPECTED_MARKS } from './marks.js'
 import { type MutantResult, mutantPace } from './mutants.js'
 import type { PaceName } from './pace.js'
@@ -19,6 +20,7 @@ export class CampaignReport {
   readonly #stack: StackName
   readonly #rule: string | undefined
   readonly #pace: PaceName | undefined
+  readonly #limits: LimitChoice | undefined
   readonly #startedMs = performance.now()
   readonly #faults = new Map<string, number>()
   readonly #operations = new Map<string, number>()
@@ -36,7 +38,8 @@ export class CampaignReport {
   #repeated = 0
   #mismatches = 0
 
-  constructor(stack: StackName, rule: string | undefined, pace: PaceName | undefined) {
+  constructor(stack: StackName, rule: string | undefined, pace: PaceName | undefined, limits: LimitChoice | undefined) {
+    this.#limits = limits
     this.#stack = stack
     this.#pace = pace
     this.#rule = rule
@@ -130,7 +133,7 @@ export class CampaignReport {
   #replay(seed: number, rule: string | undefined, pace: PaceName | undefined): string {
     const stack = this.#stack === 'channel' ? '' : ` --stack ${this.#stack}`
     const rest = `${rule === undefined ? '' : ` --rule ${rule}`}${pace === undefined ? '' : ` --pace ${pace}`}`
-    return `npm run sim -- --seed ${seed} --seeds 1${stack}${rest}`
+    return `npm run sim -- --seed ${seed} --seeds 1${stack}${rest}${limitsArgument(this.#limits, seed)}`
   }
 }
 

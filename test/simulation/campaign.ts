@@ -1,7 +1,8 @@
 import { parseArgs } from 'node:util'
 import { SEED } from '../helpers/seed.js'
-import { runTasks, type Task } from './campaign-pool.js'
+import { type Outcome, runTasks, type Task } from './campaign-pool.js'
 import { CampaignReport } from './campaign-report.js'
+import { parseLimits } from './limits/small-limits.js'
 import { type MutantResult, RULES } from './mutants.js'
 import { PACES } from './pace.js'
 import { PLACEMENT_RULES, PlacedReport, type PlacedResult } from './placement/placed-campaign.js'
@@ -16,10 +17,12 @@ const USAGE = `npm run sim -- [options]
   --seed N         the first of them; default: the variable TEST_SEED, or 1
   --hours N        instead of --seeds: goes on for so long
   --stack NAME     channel (default): the whole stack; replica: the replicas alone, which is faster; placement: sessions
-                   on some members instead of all, with --seeds, --seed, --rule and --workers only; disk: members with
+                   on some members instead of all, with --seeds, --seed, --limits, --rule and --workers only; disk: members with
                    disks, which are killed; http: browsers that go through middleware and stores, in every set-up
                    (DEBUG=sim:http shows each request); shared: counters, leaders and maps;
-                   the last three with --seeds, --seed and --workers only
+                   the last three with --seeds, --seed, --limits and --workers only
+  --limits small   each seed shrinks some of the size constants in test/simulation/limits/limit-table.ts
+  --limits JSON    instead: shrinks exactly these, as in the replay line of a failed seed
   --pace NAME      ${PACES.join(', ')}; default: each seed draws one of the first two
   --rule NAME      with this rule of the protocol switched off
   --mutants        instead: switches off each rule (or --rule) in turn, and looks for a seed that notices
@@ -39,6 +42,7 @@ const { values } = parseArgs({
     mutants: { type: 'boolean', default: false },
     stack: { type: 'string' },
     rule: { type: 'string' },
+    limits: { type: 'string' },
     pace: { type: 'string' },
     budget: { type: 'string', default: '400' },
     workers: { type: 'string', default: '1' },
@@ -54,11 +58,13 @@ for (const name of ['seeds', 'hours', 'budget', 'workers'] as const) {
   if (value !== undefined && !(Number(value) > 0)) throw new Error(`--${name} must be a positive number; got ${value}`)
 }
 if (!/^\d+$/.test(values.seed)) throw new Error(`--seed must be a whole number; got ${values.seed}`)
+if (values.mutants && values.limits !== undefined) throw new Error('--mutants runs only with the real limits')
+const limits = values.limits === undefined ? undefined : parseLimits(values.limits)
 
 if (values.stack === 'placement' || values.stack === 'disk' || values.stack === 'http' || values.stack === 'shared') {
   if (values.rule !== undefined) oneOf('rule', values.stack === 'placement' ? PLACEMENT_RULES : [], values.rule)
-  const placed = new PlacedReport(values.stack, values.rule)
-  await runTasks(placedSeeds(values.stack), Number(values.workers), outcome => placed.seed(outcome as PlacedResult))
+  const placed = new PlacedReport(values.stack, values.rule, limits)
+  await run(placedSeeds(values.stack), outcome => placed.seed(outcome as PlacedResult))
   process.exit(placed.print() > 0 ? 1 : 0)
 }
 
@@ -66,13 +72,13 @@ if (values.stack === 'placement' || values.stack === 'disk' || values.stack === 
 const stack = oneOf('stack', ['replica', 'channel'] as const, values.stack ?? (values.mutants ? 'replica' : 'channel'))
 const rule = values.rule === undefined ? undefined : oneOf('rule', RULES, values.rule)
 const pace = values.pace === undefined ? undefined : oneOf('pace', PACES, values.pace)
-const report = new CampaignReport(stack, rule, pace)
+const report = new CampaignReport(stack, rule, pace, limits)
 const startedMs = performance.now()
 
-if (values.mutants) await runTasks(mutants(), Number(values.workers), outcome => report.mutant(outcome as MutantResult))
+if (values.mutants) await run(mutants(), outcome => report.mutant(outcome as MutantResult))
 else {
   let before: SeedResult | undefined
-  await runTasks(seeds(), Number(values.workers), outcome => {
+  await run(seeds(), outcome => {
     const result = outcome as SeedResult
     if (before?.seed === result.seed) report.repeated(before, result)
     else report.seed(result)
@@ -80,6 +86,10 @@ else {
   })
 }
 process.exitCode = report.print(values.json) > 0 ? 1 : 0
+
+function run(tasks: Iterable<Task>, each: (outcome: Outcome) => void): Promise<void> {
+  return runTasks(tasks, Number(values.workers), each, limits)
+}
 
 function* mutants(): Generator<Task> {
   const [firstSeed, budget] = [Number(values.seed), Number(values.budget)]

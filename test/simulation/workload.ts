@@ -172,7 +172,10 @@ export class Workload {
       for (const checker of this.#checkers) checker.settled?.(write, receipt, node, world)
       if (receipt.outcome !== 'met' || receipt.wanted === 0 || invalidates) return
       const { dot } = write
-      const holders = world.nodes.filter(({ replica }) => replica.keeps(dot)).map(({ id }) => id)
+      // Of the deltas that wait for an image, only a new record is a copy. A change is of no use without its record.
+      const holds = ({ replica }: SimNode): boolean =>
+        kind === 'create' ? replica.keeps(dot) : replica.seen(dot.origin, dot.seq)
+      const holders = world.nodes.filter(holds).map(({ id }) => id)
       world.acked.push({ write, holders: new Set(holders) })
     }
     const copies = random.chance(0.3) ? ('all' as const) : random.between(1, Math.max(1, world.live.length - 1))

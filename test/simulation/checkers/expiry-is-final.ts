@@ -22,7 +22,8 @@ export function expiryIsFinal(pace: Pace, knowsTime: () => boolean): Checker {
           const timeoutMs = world.maxInactiveMs.get(key) ?? Infinity
           const unusedMs = Math.min(...world.nodes.map(({ id }) => world.unusedMs(key, id)))
           if (unusedMs <= servedAtMostMs(timeoutMs) + 2 * pace.skewMaxMs + pace.marginMs) continue
-          if (isOverdue(replica.idleMs(key) ?? 0, timeoutMs / 1_000) || !replica.fresh) continue
+          // Like a request, this reads `fresh` first, because that adds a pause of the process to the idle time.
+          if (!replica.fresh || isOverdue(replica.idleMs(key) ?? 0, timeoutMs / 1_000)) continue
           throw new Violation(this.invariant, `${name} serves ${key}, unused for ${unusedMs} of ${timeoutMs} ms`)
         }
       }

@@ -1,4 +1,5 @@
 import { ALL_PLACEMENT_RULES, type PlacementRules } from '../../../lib/backends/embedded/placement/rules.js'
+import { type LimitChoice, limitsArgument } from '../limits/small-limits.js'
 import { type Fault, runPlaced } from './placed-run.js'
 
 /** The names of the rules that can be switched off. */
@@ -20,14 +21,16 @@ export async function runPlacedSeed(seed: number, rule: string | undefined): Pro
 export class PlacedReport {
   readonly #stack: string
   readonly #rule: string | undefined
+  readonly #limits: LimitChoice | undefined
   readonly #kinds = new Map<string, number>()
   readonly #startedMs = performance.now()
   #seeds = 0
   #failed = 0
 
-  constructor(stack: string, rule: string | undefined) {
+  constructor(stack: string, rule: string | undefined, limits: LimitChoice | undefined) {
     this.#stack = stack
     this.#rule = rule
+    this.#limits = limits
   }
 
   seed({ seed, faults }: PlacedResult): void {
@@ -37,7 +40,7 @@ export class PlacedReport {
     this.#failed++
     for (const { what } of faults) this.#kinds.set(what, (this.#kinds.get(what) ?? 0) + 1)
     console.log(`seed ${seed}: ${first.what}, after ${first.atMs} ms`)
-    const more = this.#rule === undefined ? '' : ` --rule ${this.#rule}`
+    const more = (this.#rule === undefined ? '' : ` --rule ${this.#rule}`) + limitsArgument(this.#limits, seed)
     console.log(`  replay: npm run sim -- --stack ${this.#stack} --seed ${seed} --seeds 1${more}`)
   }
 
