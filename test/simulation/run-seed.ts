@@ -119,6 +119,7 @@ class SeedRun {
       bounded(replica),
     ]
     this.#faults = new Faults(world, cluster.sim.random.fork('faults'), this.#names, pace, stack)
+    world.suspends = this.#faults.kinds.has('suspension')
     const setup: NodeSetup = {
       replica,
       pace,

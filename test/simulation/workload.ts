@@ -162,6 +162,8 @@ export class Workload {
     const world = this.#world
     const random = this.#random
     const ack = random.pick(['none', 'none', 'received', 'applied', 'applied'] as const)
+    // A new request notices a suspension first. A write that does not belongs to an earlier request, and counts as an earlier access.
+    if (world.suspends) node.replica.readClock()
     let write: IssuedWrite | undefined
     let early: SendReceipt | undefined
     const judge = (receipt: SendReceipt): void => {

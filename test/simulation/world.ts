@@ -56,6 +56,8 @@ export class World {
   delayMaxMs = 0
   /** Whether lives that are over are soon forgotten in this run, and nobody is before it is known whether it is over. */
   retires = false
+  /** Whether machines are suspended in this run. */
+  suspends = false
   /** When a member last went on after a pause, by name. */
   readonly resumedAtMs: Map<string, number> = new Map()
   /** When a fault last began or ended at a member, by name. */

@@ -4,6 +4,7 @@ import type { Merger } from '../copy/merger.js'
 import type { Expiry } from '../invalidation/expiry.js'
 import { debug } from '../model/debug.js'
 import type { RecordKey } from '../model/record-key.js'
+import { type Digest, SeenSet } from '../model/seen-set.js'
 import { LoadedBlocks, RecordBlock } from '../records/record-block.js'
 import type { TableImage } from '../records/table-image.js'
 import { checkImage, LAYOUT, type Obstacle } from './image-format.js'
@@ -103,9 +104,10 @@ export class CopyImage {
     return true
   }
 
-  /** Merges the records of an incomplete image one by one. */
-  salvage({ arenas: [arena] }: ImageReader, shiftMs: number): void {
+  /** Merges the records of an incomplete image one by one. `digest` is the donor's, so that they leave room in the seen-set. */
+  salvage({ arenas: [arena] }: ImageReader, shiftMs: number, digest: Digest): void {
     const { idleClock, records, env } = this.#copy
+    this.#copy.donorSeen = SeenSet.from(digest)
     try {
       for (let slot = 0; arena !== undefined && slot < arena.slots; slot++) {
         if (!arena.has(slot)) continue
@@ -115,6 +117,7 @@ export class CopyImage {
     } catch (error) {
       debug('%s discards the rest of an image: %O', env.name, error)
     }
+    this.#copy.donorSeen = undefined
   }
 
   get #tables(): DerivedTables | undefined {

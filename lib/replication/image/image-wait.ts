@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import type { MemberId } from '../../channel/membership/member.js'
-import type { LocalCopy } from '../copy/local-copy.js'
+import { LIVE_RANGES_MAX, type LocalCopy } from '../copy/local-copy.js'
 import { decodeMessage, encodePieces } from '../messages/message-codec.js'
 import { keyOf, type ReplicationMessage } from '../messages/messages.js'
 import type { Dot } from '../model/stamp.js'
@@ -8,8 +8,10 @@ import type { CopyImage } from './copy-image.js'
 import type { Obstacle } from './image-format.js'
 import { IncomingImage } from './incoming-image.js'
 
-/** Limits for the messages that wait. They are merged in one turn. */
-const HELD_MAX = { messages: 50_000, bytes: 32 * 2 ** 20 }
+/** A whole record marks two dots of one origin at most: its creation, and the last change. */
+const RECORD_DOTS = 2
+/** Limits for the messages that wait. Each dot can take a range of the seen-set, and the message that ends the wait must fit too. */
+const HELD_MAX = { dots: LIVE_RANGES_MAX - RECORD_DOTS, bytes: 32 * 2 ** 20 }
 /** Each image begins anew, while the other way continues where it was interrupted. */
 const INTERRUPTIONS_MAX = 4
 
@@ -21,6 +23,7 @@ export class ImageWait {
   readonly #image: CopyImage
   readonly #replay: Replay
   readonly #held: { readonly bytes: Buffer; readonly from: MemberId; readonly atMs: number }[] = []
+  #heldDots = 0
   #heldBytes = 0
   #interruptions = 0
   /** The largest image that was interrupted. Its records may be the last copies. */
@@ -58,8 +61,9 @@ export class ImageWait {
     if (this.check() !== undefined || (keyOf(message) === undefined && message.kind !== 'touches')) return false
     const bytes = Buffer.concat(encoded ?? encodePieces(message))
     this.#held.push({ bytes, from, atMs: this.#copy.idleClock.now() })
+    this.#heldDots += message.kind === 'record' ? RECORD_DOTS : 1
     this.#heldBytes += bytes.length
-    if (this.#held.length > HELD_MAX.messages || this.#heldBytes > HELD_MAX.bytes) this.end('writes')
+    if (this.#heldDots > HELD_MAX.dots || this.#heldBytes > HELD_MAX.bytes) this.end('writes')
     return true
   }
 

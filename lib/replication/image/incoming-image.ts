@@ -57,7 +57,7 @@ export class IncomingImage {
 
   /** See `CopyImage.salvage`. */
   salvage(): void {
-    this.#image.salvage(this.#reader, this.#shiftMs)
+    if (this.known !== undefined) this.#image.salvage(this.#reader, this.#shiftMs, this.known.digest)
   }
 
   #decode(piece: Uint8Array): void {

@@ -23,10 +23,10 @@ export const SMALL_LIMITS: Readonly<Record<string, SmallValues>> = {
   'channel/transport/connection': { WORK_BYTES: [2_048] },
 
   'replication/copy/deferred-deltas': { DOTS_MAX: [1, 4] },
-  'replication/copy/local-copy': { JOINING_RANGES_MAX: [6, 24], TRANSFERRED_RANGES_MAX: [] },
+  'replication/copy/local-copy': { JOINING_RANGES_MAX: [6, 12], TRANSFERRED_RANGES_MAX: [], LIVE_RANGES_MAX: [] },
   'replication/copy/repeated-removals': { PER_TICK_MAX: [1, 3] },
   'replication/image/image-wait': {
-    'HELD_MAX.messages': [2, 20],
+    'HELD_MAX.dots': [2, 20],
     'HELD_MAX.bytes': [1_000],
     INTERRUPTIONS_MAX: [1, 2],
   },
