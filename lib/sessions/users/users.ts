@@ -5,6 +5,8 @@ import {
   SessionUnavailableError,
 } from '../../base/errors.js'
 import { warnOfUnknown } from '../../base/options.js'
+import { forEachInTurns, PER_TURN } from '../../base/runtime/in-turns.js'
+import { endOfTurn } from '../../base/runtime/time-limit.js'
 import { traceWait } from '../../base/trace.js'
 import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
 import type { SendReceipt } from '../../channel/topic.js'
@@ -443,14 +445,26 @@ export class Users {
 
   /** After an image, this member plans the same checks as after changes, because the donor may die before it has run its own. */
   #image(image: TableImage): void {
-    const { sessions, linked, signOns, limited, revocations } = this.#records
+    const { sessions, revocations } = this.#records
     this.#records.image(image)
     image.whenAccepted(() => {
       if (sessions.size > 0) namingUsers.add(this.#deps.sessions)
-      for (const signOn of linked.texts()) this.#enforcement.linked(signOn, 'remote')
-      for (const subject of signOns.texts()) for (const key of signOns.keys(subject)) this.#enforcement.signOn(key)
-      for (const index of [limited, revocations])
-        for (const principal of index.texts()) this.#enforcement.principal(principal, 'remote')
+      for (const principal of revocations.texts()) this.#enforcement.principal(principal, 'remote')
+      void this.#planChecks()
+    })
+  }
+
+  /** Unlike revocations, these checks run after a delay anyway. So they need not lengthen the turn that loads an image. */
+  async #planChecks(): Promise<void> {
+    const { linked, signOns, limited } = this.#records
+    const enforcement = this.#enforcement
+    const visit = (texts: Iterable<string>, plan: (text: string) => void): Promise<void> =>
+      forEachInTurns(this.#deps.clock, texts, PER_TURN.keys, plan)
+    await endOfTurn(this.#deps.clock)
+    await visit(linked.texts(), signOn => enforcement.linked(signOn, 'remote'))
+    await visit(limited.texts(), principal => enforcement.principal(principal, 'remote'))
+    await visit(signOns.texts(), subject => {
+      for (const key of signOns.keys(subject)) enforcement.signOn(key)
     })
   }
 

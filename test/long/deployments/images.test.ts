@@ -1,11 +1,15 @@
 import { hash } from 'node:crypto'
 import test, { type ExecutionContext } from 'ava'
+import sinon from 'sinon'
 import { Disk, type DiskOptions } from '../../../lib/backends/embedded/disk/disk.js'
+import { PER_TURN } from '../../../lib/base/runtime/in-turns.js'
 import type { SessionsOptions } from '../../../lib/cluster/sessions-options.js'
 import type { Cluster, ClusterOptions } from '../../../lib/index.js'
+import { CopyImage } from '../../../lib/replication/image/copy-image.js'
 import type { SessionStorage } from '../../../lib/replication/record-persistence.js'
 import { ChangeListeners, ignoringArrivals } from '../../../lib/sessions/contract/change-listeners.js'
 import { RECENT_MS } from '../../../lib/sessions/session/ids/history-table.js'
+import { LocalEnforcement } from '../../../lib/sessions/users/enforcement.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { collectionSizes } from '../../helpers/collection-sizes.js'
 import { seeds } from '../../helpers/seed.js'
@@ -161,6 +165,30 @@ test('a member ends a sign-on without sessions that came with an image, although
   await site.sim.run(45_000)
   t.deepEqual([member.users.signedOn(signOnId), member.replication.replica.size], [undefined, 0])
   await leave(site.sim)
+})
+
+test.serial('the checks of many users are planned in several turns after an image, and none is left out', async t => {
+  const site = new ImageSite(1, () => ({ users: { maxSessions: 3 } }))
+  const { sim } = site
+  const [donor] = (await sim.started('donor')) as [Cluster]
+  const users = 2.5 * PER_TURN.keys
+  for (let count = 0; count < users; count++)
+    void donor.users.login(donor.sessions.create(), `user${count}`, { signOn: true })
+  await sim.run(2_000)
+  const checks = (['linked', 'principal', 'signOn'] as const).map(name => sinon.spy(LocalEnforcement.prototype, name))
+  t.teardown(() => sinon.restore())
+  const planned = (): number => checks.reduce((sum, { callCount }) => sum + callCount, 0)
+  let withImage = 0
+  const { load } = CopyImage.prototype
+  sinon.stub(CopyImage.prototype, 'load').callsFake(function (this: CopyImage, ...parts) {
+    const isLoaded = load.apply(this, parts)
+    withImage = planned()
+    return isLoaded
+  })
+  await sim.started('member')
+  await sim.run(100)
+  t.deepEqual([site.transfers.get('member'), withImage, planned()], [[IMAGE], 0, 3 * users])
+  await leave(sim)
 })
 
 test('an image does not overflow a small send queue', async t => {
