@@ -34,6 +34,7 @@ interface Parts {
 /**
  * Joins the group, and resolves when this member can serve sessions. With full replication (the default), it has then
  * copied all sessions. With `sessions.manager: 'backup'` it holds only its share, and with a database it loads them on demand.
+ * If it has found the folder of `persist` empty, it also waits up to 10 s until that has the copy.
  *
  * It waits up to `replication.stallFenceTimeoutMs` for the latest writes of the other members. If it finds no other member,
  * it starts alone after `replication.joinTimeoutMs`, or after `replication.discoveryTimeoutMs` while a DNS lookup or a peer
@@ -73,7 +74,7 @@ async function join(options: ClusterOptionsInput, role: Role): Promise<Cluster> 
   const isClient = parts.resolved.mode === 'client'
   const unwatchJoin = watchExit(() => (isClient ? 'before it has joined, so the servers get nothing of it' : undefined))
   const started = start(parts)
-  catchEarlyStop(started)
+  catchEarlyStop(parts.runtime.clock, started)
   const cluster = await started.finally(unwatchJoin)
   const unwatch = watchExit(() => (cluster.hasUnconfirmedWrites ? 'with writes that are not confirmed' : undefined))
   return cluster.on('stateChanged', state => state === 'left' && unwatch())

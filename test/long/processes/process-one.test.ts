@@ -10,16 +10,17 @@ const send = () => process.kill(1, 'SIGTERM')
 setTimeout(() => process.exit(9), 30_000)
 `
 const OWN = "() => console.log('own')"
+const HOOK = '(_, signal) => { if (signal) { console.log(signal); process.exit(0) } }'
 const DURING = 'setTimeout(send, 50); const cluster = await createCluster(options);'
 
 for (const [title, script, code, stdout] of [
   ['during the start ends the process', `${DURING} cluster.drainOnSignal(drain)`, 143, ''],
   ['beside signal-exit ends the process', `(await import('signal-exit')).onExit(() => {}); ${DURING}`, 143, ''],
   [
-    'between the start and drainOnSignal drains',
-    'const cluster = await createCluster(options); send(); await delay(200); cluster.drainOnSignal(drain)',
+    'after the start runs the hooks of signal-exit',
+    `await createCluster(options); (await import('signal-exit')).onExit(${HOOK}); await delay(200); send()`,
     0,
-    'drained\n',
+    'SIGTERM\n',
   ],
   ['after drainOnSignal drains', '(await createCluster(options)).drainOnSignal(drain); send()', 0, 'drained\n'],
   [
