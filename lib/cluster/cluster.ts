@@ -113,6 +113,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
   readonly #ending = new AbortController()
   readonly #leaving = new AbortController()
   readonly #beforeLeave = new BeforeLeave()
+  readonly #ready: Promise<void>
   #state: ClusterState = 'joining'
   #drained: Promise<DrainReport> | undefined
   #left: Promise<void> | undefined
@@ -191,6 +192,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       // `createCluster` reports it.
       () => {},
     )
+    this.#ready = backend.ready.then(() => this.#layer.awaitFirstWrite())
   }
 
   /** This member's name. */
@@ -235,7 +237,7 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
 
   /** Resolves when this member has all sessions that it should own. `createCluster` waits for it. */
   get ready(): Promise<void> {
-    return this.#backend.ready
+    return this.#ready
   }
 
   /** Names of the owners of a session with this id, the primary first. Empty if sessions are in a database. */

@@ -6,6 +6,9 @@ import { NO_PROGRESS_MS } from '../replication/repair/hand-over.js'
 
 const ASK_EVERY_MS = 500
 
+/** The part that a member names while its start waits for the first write of its folder. It opens its maps only after that. */
+export const FOLDER = 'folder'
+
 /** For the sessions and for each map or counters of a member: a number that changes while their copy advances. */
 export type FetchProgress = readonly (readonly [part: string, progress: number])[]
 
@@ -37,6 +40,11 @@ export class FetchWatch {
     this.#poll()
   }
 
+  /** Whether a member has yet to respond to the last request. */
+  get isAsking(): boolean {
+    return this.#asked.size > 0
+  }
+
   /** The time until none of these copies has advanced for {@link NO_PROGRESS_MS}. */
   leftMs(matters: (member: MemberId, part: string) => boolean): number {
     const staying = this.#staying()
@@ -66,7 +74,8 @@ export class FetchWatch {
       const before = this.#fetches.get(member + part)
       if (this.#isStopped || before?.progress === progress) continue
       before?.patience?.cancel()
-      const patience = before && new TimeLimit(this.#clock, NO_PROGRESS_MS)
+      const advances = before !== undefined || part === FOLDER
+      const patience = advances ? new TimeLimit(this.#clock, NO_PROGRESS_MS) : undefined
       this.#fetches.set(member + part, { member, part, progress, patience })
     }
   }

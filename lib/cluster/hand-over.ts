@@ -7,7 +7,7 @@ import type { HandOverReport } from '../replication/repair/hand-over.js'
 import { entriesOf } from '../state/entries/entries.js'
 import type { SharedState } from '../state/shared-state.js'
 import type { ClusterLog } from './cluster-log.js'
-import { type FetchProgress, FetchWatch } from './fetch-watch.js'
+import { type FetchProgress, FetchWatch, FOLDER } from './fetch-watch.js'
 import type { SessionLayer } from './session-layer.js'
 import { stopSignals } from './stop-signals.js'
 
@@ -17,6 +17,8 @@ const APPEAR_MS = 3_000
 const EXIT_MS = 400
 /** A further attempt begins at most this often. */
 const AGAIN_MS = 100
+/** How long it waits to hear what the other members are doing, before it gives up its last copies. */
+const RESPONSE_MS = 1_000
 /** A slow disk must not keep the warning from being printed before a kill. */
 const STORE_MS = 1_000
 /** The name of the sessions among those of maps and counters, which have a colon. */
@@ -52,8 +54,10 @@ export function timeToKillMs({ killTimeoutMs }: Supervisor = {}): number | undef
 }
 
 /** What this member tells one that drains. */
-export function fetchProgressOf({ backend, replicated }: SessionLayer, shared: SharedState): FetchProgress {
+export function fetchProgressOf(layer: SessionLayer, shared: SharedState): FetchProgress {
+  const { backend, replicated, firstWriteMs } = layer
   return [
+    ...(firstWriteMs === undefined ? [] : [[FOLDER, firstWriteMs] as const]),
     [SESSIONS, replicated.scope.replica.transferProgress + (backend.transferProgress ?? 0)],
     ...shared.replicated.map(entriesOf).map(({ name, shared }) => [name, shared.repair.progressAtMs] as const),
   ]
@@ -89,6 +93,8 @@ export class MemberHandOver {
             watch.leftMs((id, part) => this.#saves(id, part)),
           )
     let reports = await this.#attemptWithin(limit)
+    if (this.#missing.length > 0)
+      await pollUntil(clock, () => !watch.isAsking || this.#signal.aborted, Math.min(RESPONSE_MS, limit.leftMs))
     let warned: Promise<void> | undefined
     for (let ms = moreMs(); ms > 0; ms = moreMs()) {
       if (limit.leftMs === 0) warned ??= this.#warnOfDelay()
@@ -142,11 +148,12 @@ export class MemberHandOver {
         isOnDisk,
         count: endsSessions ? 0 : Math.max(sessions.undelivered, layer.backend.lastCopies ?? 0),
       },
+      // Once a member that stays has a map, it lacks only the writes that are on their way, and those may never end.
       // The report of a map leaves out what is on the disk.
       ...parts.map((part, at) => ({
         part: part.name,
         isOnDisk: maps[at]!.undelivered === 0,
-        count: this.#staying.some(id => part.isCopiedBy(id)) ? maps[at]!.undelivered : part.size,
+        count: this.#staying.some(id => part.isCopiedBy(id)) ? 0 : part.size,
       })),
     ].filter(({ count }) => count > 0)
     return [sessions, ...maps]
@@ -154,7 +161,8 @@ export class MemberHandOver {
 
   /** Whether data depends on this copy to this member. */
   #saves(id: MemberId, part: string): boolean {
-    return this.#missingFor(id).some(missing => missing.part === part || (part === SESSIONS && this.#hasSuccessor))
+    const precedesMaps = part === FOLDER || (part === SESSIONS && this.#hasSuccessor)
+    return this.#missingFor(id).some(missing => missing.part === part || precedesMaps)
   }
 
   /** A disk can end with its container, so it counts only for a member that shares the folder. */

@@ -24,6 +24,8 @@ export interface MemberStorage {
   readonly health?: { readonly problem: string | undefined }
   /** Whether the records of an earlier process are still being read. */
   readonly isReading?: boolean
+  /** Whether this process has the lock of a `persist` folder, and has found no records in it. @internal */
+  readonly isNewFolder?: boolean
   /** As `RecordPersistence.stored`, for all scopes. @internal */
   stored?(): Promise<boolean>
   scope(name: string): RecordPersistence

@@ -5,6 +5,7 @@ import { Partitions } from '../../../lib/backends/embedded/placement/partitions.
 import { TransferClient } from '../../../lib/replication/repair/transfer-client.js'
 import { Replica } from '../../../lib/replication/replica.js'
 import { SEED } from '../../helpers/seed.js'
+import { running, settled, start } from '../../simulation/counters.js'
 import { type Holder, named, SmallContainers } from '../../simulation/small-containers.js'
 
 const NOW = { graceMs: 0 }
@@ -101,6 +102,21 @@ test('a map that the other servers do not open prolongs no drain while a further
   group.sim.start('new')
   await group.stopAll(['old1'], { graceMs: 1_000 })
   t.deepEqual(linesOf(group, 'LONG_DRAIN'), [])
+})
+
+test('writes to a map do not prolong a drain, although the members that stay keep repairing their copies', async t => {
+  const sim = await start(SEED)
+  const [b, c] = [sim.host('b').address, sim.host('c').address]
+  const maps = running(sim).map(member => [member, member.map('progress')] as const)
+  await sim.run(3_000)
+  for (const link of [sim.network.link(b, c), sim.network.link(c, b)]) link.clogMs = 700
+  const write = (): void => {
+    for (const [{ name, state }, map] of maps) if (state !== 'left') map.set(name, sim.sim.now)
+    sim.sim.schedule(20, 'timer', '', write)
+  }
+  write()
+  await sim.run(3_000)
+  t.true(secondsOf([await settled(sim, sim.node('a').drain(NOW), 60_000)]) <= 5)
 })
 
 test.serial('the disk is written before the warning', async t => {
