@@ -19,7 +19,7 @@ export async function loadBuild(dist: string = fileURLToPath(new URL('../..', im
 /** Compiles and loads the earlier releases, by version. @throws {NoHistoryError} if their commits are missing */
 export async function loadReleases(): Promise<Map<string, Library>> {
   const releases = new Map<string, Library>()
-  for (const version of ['0.7.0', '0.6.0', '0.5.0', '0.4.0', '0.3.0'] as const)
+  for (const version of ['0.8.0', '0.7.0', '0.6.0', '0.5.0', '0.4.0', '0.3.0'] as const)
     releases.set(version, await loadBuild(await buildOld(RELEASES[version])))
   return releases
 }

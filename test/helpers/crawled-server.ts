@@ -43,14 +43,24 @@ async function usage(): Promise<number> {
   return Number(/^tribeline_limit_usage_ratio\{.*kind="sessions"\} (.*)/m.exec(text)?.[1])
 }
 let refused = 0
+let refusedBeforeWarning = 0
 for (let bytes = 0; refused < 2_000 && bytes < 1e9; bytes += 20 * sessionBytes) {
   const responses = await Promise.all(Array.from({ length: 20 }, () => visit('/')))
   refused += responses.filter(({ statusCode }) => statusCode === 503).length
-  // The member checks its memory every two seconds, and this crawler could fill the last fifth between two checks.
+  if (warnings.length === 0) refusedBeforeWarning = refused
+  // The member checks its memory every two seconds. This crawler could fill the last fifth between two checks, and would then get only
+  // the warning at the limit. So the test shows that a member warns while it stays nearly full, and not that it always warns in time.
   if (warnings.length === 0 && (await usage()) > 0.85) await once(process, 'warning')
 }
 const { statusCode: existing } = await visit('/again', cookie)
 process.stdout.write(
-  JSON.stringify({ sessions: cluster.sessions.size, refused, existing, warnings, peakMiB: peakMiB() }),
+  JSON.stringify({
+    sessions: cluster.sessions.size,
+    refused,
+    refusedBeforeWarning,
+    existing,
+    warnings,
+    peakMiB: peakMiB(),
+  }),
   () => process.exit(),
 )

@@ -2,9 +2,8 @@ import { fork } from 'node:child_process'
 import { randomBytes, randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { createCluster } from '../../lib/index.js'
+import { collectGarbage } from '../helpers/collect-garbage.js'
 import { listing, until } from '../helpers/loopback-cluster.js'
 import { patientRuntime } from '../helpers/patient-runtime.js'
 import { testWith } from '../helpers/platform.js'
@@ -66,12 +65,9 @@ testWith('SIGSTOP')(
   },
 )
 
-setFlagsFromString('--expose-gc')
-const collect = runInNewContext('gc') as () => void
-
 /** Memory in use after a full collection. */
 function heldMiB(): number {
-  collect()
+  collectGarbage()
   const { heapUsed, external } = process.memoryUsage()
   return (heapUsed + external) / 2 ** 20
 }

@@ -20,7 +20,7 @@ function crawl(): Promise<{ stdout: string }> {
 test.serial('under a memory cap, a server with the default options outlives a crawler', async t => {
   const result = JSON.parse((await crawl()).stdout)
   t.log(result)
-  t.like(result, { existing: 200 })
+  t.like(result, { existing: 200, refusedBeforeWarning: 0 })
   t.deepEqual(result.warnings, ['TRIBELINE_NEARLY_FULL', 'TRIBELINE_SESSION_LIMIT'])
   t.true(result.refused >= 2_000 && result.sessions > 3_000 && result.peakMiB < CAP_MIB)
 })

@@ -1,6 +1,4 @@
 import { promisify } from 'node:util'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import test from 'ava'
 import { encodeText } from '../../../lib/channel/wire/text.js'
 import type { Cluster } from '../../../lib/index.js'
@@ -8,6 +6,7 @@ import { digestOf, FORMER_ID } from '../../../lib/sessions/session/ids/history-t
 import { TribelineStore } from '../../../lib/web/http/express.js'
 import { acrossSetUps } from '../../conformance/across-set-ups.js'
 import { EMBEDDED, type Group, PERSIST } from '../../conformance/set-ups.js'
+import { collectGarbage } from '../../helpers/collect-garbage.js'
 
 const DELTA = EMBEDDED[0]!
 const LIMIT = 1_500_000
@@ -178,8 +177,7 @@ test('population: a web server keeps nothing of the sessions that its cache has 
     loaded.push(new WeakRef(sessions.find(id)!.pendingDelta.loaded))
   }
   await group.settled(undefined)
-  setFlagsFromString('--expose-gc')
-  runInNewContext('gc')()
+  collectGarbage()
   const kept = loaded.filter(one => one.deref() !== undefined).length
   t.true(kept < 50, `${kept} sessions`)
 })

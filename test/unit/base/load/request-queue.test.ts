@@ -1,8 +1,13 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { IncomingMessage, ServerResponse } from 'node:http'
+import { Socket } from 'node:net'
 import { setImmediate as settled } from 'node:timers/promises'
 import test from 'ava'
+import sinon from 'sinon'
+import { QueueMap } from '../../../../lib/base/collections/queue-map.js'
 import { type Lane, RequestQueue } from '../../../../lib/base/load/request-queue.js'
 import { SimRandom } from '../../../../lib/testing/sim-random.js'
+import { collectGarbage } from '../../../helpers/collect-garbage.js'
 import { seeds } from '../../../helpers/seed.js'
 
 /** An event loop in which only pages take time. */
@@ -209,14 +214,38 @@ for (const [lane, announces] of [
   })
 }
 
-test('results that arrive together for separate requests continue in several turns, from the second time on', async t => {
+test('results that arrive together for separate requests continue in turns of 350 ms, once the queue is engaged', async t => {
   const loop = new Loop()
-  for (const expectedMs of [1_300, 350]) {
+  const longestTurnMs = (): Promise<number> => {
     const reply = new Promise<void>(resolve => loop.callbacks.push(() => loop.input.push(resolve)))
     const page = (): unknown => Promise.resolve(loop.queue.hold('cache', reply)).then(() => (loop.nowMs += 10))
     loop.input.push(...Array.from({ length: 130 }, () => page))
-    t.is(await loop.run(1_400), expectedMs)
+    return loop.run(1_400)
   }
+  // On a quiet member, all results continue before the first page has taken any time. Only that long turn engages the queue.
+  await longestTurnMs()
+  for (let burst = 0; burst < 3; burst++) t.is(await longestTurnMs(), 350)
+})
+
+test.serial('the queue keeps no finished request', async t => {
+  // Discarded hash tables keep a lane's entries until a major garbage collection. The spy keeps them beyond that.
+  const set = sinon.spy(QueueMap.prototype, 'set')
+  t.teardown(() => set.restore())
+  const loop = new Loop()
+  loop.queue.engage()
+  const requests = Array.from({ length: 20 }, () => {
+    const request = new IncomingMessage(new Socket())
+    new ServerResponse(request).assignSocket(request.socket)
+    void loop.queue.enter('session', request)
+    return new WeakRef(request)
+  })
+  await loop.run(100)
+  // The spy also has an error for each call, whose stack keeps the callers.
+  const entries = set.args
+  set.resetHistory()
+  await settled()
+  collectGarbage()
+  t.deepEqual([entries.length, requests.filter(request => request.deref() !== undefined).length], [20, 0])
 })
 
 test('work that bypasses the queue leaves it half of the time', async t => {
