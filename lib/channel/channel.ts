@@ -20,7 +20,7 @@ import { type AloneReport, warnAlone } from './membership/discovery/isolation-de
 import { ListedMembers } from './membership/discovery/listed-members.js'
 import { probeLiveness } from './membership/discovery/liveness-probe.js'
 import { HintService } from './membership/hint-service.js'
-import { type Member, type MemberId, newMemberId } from './membership/member.js'
+import { MEMBER_ID_RANDOM_BYTES, type Member, type MemberId, memberId } from './membership/member.js'
 import type { DisappearedReason } from './membership/member-table-types.js'
 import type { MembershipService } from './membership/membership-service.js'
 import { MulticastService } from './membership/multicast-service.js'
@@ -225,7 +225,7 @@ export class Channel extends Emitter<ChannelEvents> {
         transport: (receiverHandlers, senderHandlers) => transportOf(world, options, receiverHandlers, senderHandlers),
       },
       {
-        id: newMemberId(clock.wall(), random),
+        id: memberId(clock.wall(), random.bytes(MEMBER_ID_RANDOM_BYTES)),
         name: options.name,
         host: receiver.address,
         port: receiver.port,

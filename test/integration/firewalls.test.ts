@@ -1,7 +1,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { escapeSql, unescapeSql } from '../../lib/base/firewall-patterns.js'
-import { newMemberId } from '../../lib/channel/membership/member.js'
+import { MEMBER_ID_RANDOM_BYTES, memberId } from '../../lib/channel/membership/member.js'
 import { writeToken } from '../../lib/sessions/session/write-token.js'
 import { SimRandom } from '../../lib/testing/sim-random.js'
 import { SeenCookie } from '../../lib/web/http/cookies/seen-cookie.js'
@@ -12,23 +12,22 @@ import { EMBEDDED } from '../conformance/set-ups.js'
 import { SEED } from '../helpers/seed.js'
 
 const REFUSED = /--|0x[\da-f]{3}/i
-/** What releases up to 0.7.0 read. */
-const OLD_VALUE = /^(?:[\w-]{22}\.[0-9a-z]{1,11}~){1,4}[\w-]{22}$/
-const OLD_DECISIVE_VALUE = /^[\w-]{22}\.[0-9a-z]{1,11}~[0-9a-z]{1,9}~[\w-]{22}$/
-const NOW_MS = 1_800_000_000_000
 
-test('new members and their writes give cookies that firewalls accept, and that earlier releases can read', t => {
+test('a cookie that was escaped names the same writes, and so does one of 0.8.0 that repeats its token', t => {
   const random = new SimRandom(SEED)
   const cookie = new SeenCookie('seen', ['secret'], 'sid')
-  let padded = 0
+  let escaped = 0
   for (let seq = 1; seq <= 3_000; seq++) {
-    const token = writeToken({ origin: newMemberId(NOW_MS, random), seq })
-    const [value, decisive] = [cookie.value([token]), cookie.decisiveValue(token, NOW_MS)]
-    const isRight = !REFUSED.test(`${value} ${decisive}`) && OLD_VALUE.test(value) && OLD_DECISIVE_VALUE.test(decisive)
-    if (!isRight || cookie.tokens(value)?.join() !== token || !cookie.isSigned(value)) t.fail(`${value} ${decisive}`)
-    if (value.split('~').length > 2) padded++
+    const token = writeToken({ origin: memberId(1_800_000_000_000, random.bytes(MEMBER_ID_RANDOM_BYTES)), seq })
+    const values = [cookie.value(seq % 2 === 0 ? [token] : [token, token]), cookie.decisiveValue(token, seq)]
+    const header = `seen=${escapeSql(values[0]!)}; seen.id=${escapeSql(values[1]!)}`
+    const { seats, decisive } = cookie.read(header)
+    const areSigned = cookie.isSigned(seats[0]!.value) && cookie.isSigned(decisive!.value)
+    if (REFUSED.test(header) || !areSigned || seats[0]!.tokens?.join() !== token || decisive!.token !== token)
+      t.fail(header)
+    if (header.includes('!')) escaped++
   }
-  t.true(padded > 0 && padded < 60, `${padded} values repeat their token`)
+  t.true(escaped > 0)
 })
 
 test('any text can be escaped for firewalls', t => {
@@ -39,29 +38,31 @@ test('any text can be escaped for firewalls', t => {
 
 // A store alone sets no helper cookies.
 for (const frontEnd of frontEnds.slice(0, adapters.length + 1)) {
-  test.serial(`${frontEnd.name}: a member whose start time gives two dashes escapes them, and waits`, async t => {
-    const group = await EMBEDDED[0]!.start(t)
-    const [, b, c] = group.web
-    const spells = (ms: number): boolean =>
-      Buffer.from(ms.toString(16).padStart(12, '0'), 'hex').toString('base64url').endsWith('--')
-    const { wall } = group.clockOf(b)
-    let waitMs = 0
-    while (!spells(Math.floor(wall()) + waitMs)) waitMs++
-    await group.elapse(waitMs)
-    const member = await group.settled(group.join('d'))
-    await group.elapse(3_000)
-    const [here, there] = [await frontEnd.serve(t, member), await frontEnd.serve(t, c)]
-    const browser = new Browser(here)
-    await group.settled(cartAt(browser, here, '/?cart=tea'))
-    group.delay(member, c, 100)
-    await group.settled(cartAt(browser, here, '/?cart=milk'))
-    const seen = [...browser.cookies].filter(([name]) => name.startsWith('tribeline_seen'))
-    t.true(seen.length === 2 && seen.every(([, value]) => value.includes('-!-') && !REFUSED.test(value)))
-    // A member of 0.7.0 would ignore the escaped cookies.
-    const others = [...browser.cookies].filter(([name]) => !name.startsWith('tribeline_'))
-    t.is(await group.settled(cartAt(new Browser(0, others), there)), 'milk')
-    group.delay(member, c, 350)
-    await group.settled(cartAt(browser, here, '/?cart=rum'))
-    t.is(await group.settled(cartAt(browser, there)), 'rum')
-  })
+  test.serial(
+    `${frontEnd.name}: a member whose start time gives two dashes escapes them, and is no slower`,
+    async t => {
+      const group = await EMBEDDED[0]!.start(t)
+      const [, b, c] = group.web
+      const spells = (ms: number): boolean =>
+        Buffer.from(ms.toString(16).padStart(12, '0'), 'hex').toString('base64url').endsWith('--')
+      const { wall } = group.clockOf(b)
+      let waitMs = 0
+      while (!spells(Math.floor(wall()) + waitMs)) waitMs++
+      await group.elapse(waitMs)
+      const member = await group.settled(group.join('d'))
+      await group.elapse(3_000)
+      const [here, there] = [await frontEnd.serve(t, member), await frontEnd.serve(t, c)]
+      const browser = new Browser(here)
+      await group.settled(cartAt(browser, here, '/?cart=tea'))
+      group.delay(member, c, 100)
+      const beganMs = wall()
+      await group.settled(cartAt(browser, here, '/?cart=milk'))
+      t.true(wall() - beganMs < 100, 'the write does not wait for the slow member')
+      const seen = [...browser.cookies].filter(([name]) => name.startsWith('tribeline_seen'))
+      t.true(seen.length === 2 && seen.every(([, value]) => value.includes('-!-') && !REFUSED.test(value)))
+      group.delay(member, c, 350)
+      await group.settled(cartAt(browser, here, '/?cart=rum'))
+      t.is(await group.settled(cartAt(browser, there)), 'rum')
+    },
+  )
 }

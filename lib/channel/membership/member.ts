@@ -1,6 +1,4 @@
 import { Buffer } from 'node:buffer'
-import { looksLikeSql } from '../../base/firewall-patterns.js'
-import type { Random } from '../../base/runtime/runtime.js'
 
 /** 16 bytes as 32 hex digits: the time of the start, then random. A process that restarts is a new member with an old name. */
 export type MemberId = string
@@ -8,7 +6,6 @@ export type MemberId = string
 /** Random bytes in a member id. */
 export const MEMBER_ID_RANDOM_BYTES = 10
 
-const DRAWS_MAX = 8
 const START_DIGITS = 12
 const START_MAX_MS = 2 ** 48 - 1
 
@@ -21,14 +18,6 @@ export function memberId(startMs: number, random: Uint8Array): MemberId {
   const at = bytes.length - 2
   bytes.writeUInt16BE(bytes.readUInt16BE(at) & 0x7fff, at)
   return startDigits(startMs) + bytes.toString('hex')
-}
-
-/** A random id. Cookies name it in base64url, so it is drawn again if a firewall could refuse that. Its time cannot be changed. */
-export function newMemberId(startMs: number, random: Pick<Random, 'bytes'>): MemberId {
-  for (let draws = 1; ; draws++) {
-    const id = memberId(startMs, random.bytes(MEMBER_ID_RANDOM_BYTES))
-    if (draws === DRAWS_MAX || !looksLikeSql(Buffer.from(id, 'hex').toString('base64url'))) return id
-  }
 }
 
 /** When a process says it started, in milliseconds since the epoch. Builds up to 0.1 have random ids. */

@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer'
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../../base/collections/up-to.js'
-import { looksLikeSql, unescapeSql } from '../../../base/firewall-patterns.js'
+import { unescapeSql } from '../../../base/firewall-patterns.js'
 import { digestOf } from '../../../sessions/session/ids/history-table.js'
 import { cookieIn, mayBegin, valueAt } from './cookie-header.js'
 import { copied } from './session-cookie.js'
@@ -116,6 +116,7 @@ export class SeenCookie {
     if (!VALUE.test(value)) return undefined
     const end = value.length - MAC_LENGTH - 1
     const all = value.slice(0, end)
+    // Members of 0.8.0 can repeat a token.
     return value.indexOf('~') === end ? [all] : [...new Set(all.split('~'))]
   }
 
@@ -136,7 +137,7 @@ export class SeenCookie {
 
   /** The signed value for a decisive write. */
   decisiveValue(token: string, nowMs: number): string {
-    return this.#signed(attempt => `${token}~${Math.floor(nowMs + DECISIVE_MS - attempt).toString(36)}`, TOKENS_MAX)
+    return this.value([token, Math.floor(nowMs + DECISIVE_MS).toString(36)])
   }
 
   /** Whether the value is signed with one of the secrets. */
@@ -160,16 +161,7 @@ export class SeenCookie {
   /** The signed value for these tokens, oldest first. If there are more than {@link TOKENS_MAX}, the newest count. */
   value(tokens: readonly string[]): string {
     const text = tokens.slice(-TOKENS_MAX).join('~')
-    return this.#signed(attempt => text + `~${tokens.at(-1)}`.repeat(attempt), TOKENS_MAX + 1 - tokens.length)
-  }
-
-  /** Tries texts with the same meaning, until one has a signature that firewalls accept. */
-  #signed(textOf: (attempt: number) => string, attemptsMax: number): string {
-    for (let attempt = 0; ; attempt++) {
-      const text = textOf(attempt)
-      const mac = this.#sign(text, this.#secrets[0] as string)
-      if (attempt + 1 >= attemptsMax || !looksLikeSql(mac)) return `${text}~${mac}`
-    }
+    return `${text}~${this.#sign(text, this.#secrets[0] as string)}`
   }
 
   #sign(tokens: string, secret: string): string {
