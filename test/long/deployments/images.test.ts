@@ -185,10 +185,11 @@ test.serial('the checks of many users are planned in several turns after an imag
     withImage = planned()
     return isLoaded
   })
-  await sim.started('member')
+  const [member] = (await sim.started('member')) as [Cluster]
   await sim.run(100)
   t.deepEqual([site.transfers.get('member'), withImage, planned()], [[IMAGE], 0, 3 * users])
-  await leave(sim)
+  // The logger of a crashed member would take the warnings that later serial tests expect.
+  await settled(sim, Promise.all([donor.leave(), member.leave()]))
 })
 
 test('an image does not overflow a small send queue', async t => {
