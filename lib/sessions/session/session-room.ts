@@ -13,6 +13,11 @@ export interface SessionRoom {
 /** The message of the error that {@link SessionRoom.claim} throws. */
 export const NO_ROOM = 'There is no room for a new session'
 
+/** Whether {@link SessionRoom.claim} has thrown this. */
+export function isNoRoom(error: unknown): boolean {
+  return error instanceof Error && error.message === NO_ROOM
+}
+
 const successors = processWide('successors', () => new WeakSet<Session>())
 
 /** Marks a new session that takes the place of a stored one, as after `regenerate`. It needs no further room. */

@@ -2,7 +2,7 @@ import { SessionOvertakenError } from '../../../base/errors.js'
 import { processWide } from '../../../base/library-copies.js'
 import { warn } from '../../../base/warnings.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
-import { NO_ROOM } from '../../../sessions/session/session-room.js'
+import { isNoRoom } from '../../../sessions/session/session-room.js'
 import { debug } from './debug.js'
 import type { HttpSessions } from './http-sessions.js'
 
@@ -26,7 +26,7 @@ export type UnavailableCause = keyof typeof CAUSES
 
 /** The requests that did not get a current session, in all middleware and stores of one member. */
 export interface RequestOutcomes {
-  /** Requests that failed with status 503, by cause. */
+  /** Requests that failed with status 503, by cause. `full` also counts those that went on without their empty session. */
   readonly unavailable: Record<string, number>
   /** Requests that were served with a session that may be out of date. */
   stale: number
@@ -65,7 +65,7 @@ export function countStale({ manager: sessions }: HttpSessions): void {
 
 function causeOf(sessions: SessionManager, error: unknown): UnavailableCause | undefined {
   if (error instanceof SessionOvertakenError) return 'conflict'
-  if (error instanceof Error && error.message === NO_ROOM) return 'full'
+  if (isNoRoom(error)) return 'full'
   if (sessions.isStopped === true) return 'stopped'
   if (sessions.hasQuorum === false) return 'no_quorum'
   return sessions.fresh ? undefined : 'stalled'
