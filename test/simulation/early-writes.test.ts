@@ -6,10 +6,10 @@ import { SessionWriter } from '../../lib/sessions/session/session-writer.js'
 import { SessionGate } from '../../lib/web/http/requests/session-gate.js'
 import { Shops } from './http/shops.js'
 
-/** What a response does in which order. The awaited logout has the acknowledgement of one peer, so the other one is still busy. */
+/** What a response does in which order. */
 const CASES = [
   ['/write/tea/small', 'commit', ['commit', 'flush', 'flush', 'session cookie', 'last-write cookies']],
-  ['/logout', 'session cookie', ['session cookie', 'notice', 'flush', 'last-write cookies']],
+  ['/logout', 'session cookie', ['session cookie', 'notice', 'flush', 'flush', 'last-write cookies']],
 ] as const
 
 test.serial('a write leaves before its cookies are made, and so does the notice of a changed cookie', async t => {

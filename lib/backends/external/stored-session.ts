@@ -4,6 +4,7 @@ import { MAX_INACTIVE } from '../../replication/model/record-store.js'
 import type { Stamp } from '../../replication/model/stamp.js'
 import type { SessionSummary } from '../../sessions/contract/session-index.js'
 import { RESERVED_PREFIX } from '../../sessions/session/attribute-scope.js'
+import { FORMER_ID } from '../../sessions/session/ids/history-table.js'
 import { LOGIN } from '../../sessions/session/principal.js'
 import { CREATED } from '../../sessions/session/session.js'
 import { readNumber } from '../../sessions/session/session-numbers.js'
@@ -26,19 +27,20 @@ export function nameOf(field: string): string {
 }
 
 /** The fields whose values {@link summaryOf} needs, in this order. */
-export const SUMMARY_FIELDS: readonly string[] = [LOGIN, CREATED, SIGN_ON, MAX_INACTIVE].map(fieldOf)
+export const SUMMARY_FIELDS: readonly string[] = [LOGIN, CREATED, SIGN_ON, MAX_INACTIVE, FORMER_ID].map(fieldOf)
 
 /** Describes a stored session. `ttlMs`: how long it still lives. A database waits a tenth longer than the interval. */
 export function summaryOf(
   key: RecordKey,
   id: string,
   ttlMs: number,
-  [note, created, signOn, interval]: readonly (Uint8Array | undefined)[],
+  [note, created, signOn, interval, former]: readonly (Uint8Array | undefined)[],
 ): SessionSummary {
   const idleMs = Math.max(0, 1_100 * (readNumber(interval) ?? 0) - ttlMs)
   const createdAt = readNumber(created) ?? 0
   const stamp = loginStamp(id, note, createdAt)
-  return { key, id, signOn: signOn && decodeText(signOn), stamp, note, createdAt, idleMs }
+  const formerId = former && decodeText(former)
+  return { key, id, signOn: signOn && decodeText(signOn), stamp, note, formerId, createdAt, idleMs }
 }
 
 /** Orders the logins of a principal. Each member calculates the same from the session itself. */

@@ -37,6 +37,8 @@ export interface SessionSummary {
   readonly stamp: Stamp
   /** The time and policy of its login; see `decodeLogin`. */
   readonly note: Uint8Array | undefined
+  /** The digest of the id that its login has replaced. Members up to 0.8.0 neither send nor read it. */
+  readonly formerId?: string | undefined
   readonly createdAt: number
   readonly idleMs: number
 }

@@ -82,7 +82,9 @@ export interface CommitOptions
 }
 
 /** The names of the options of one write, with `why` of an invalidation. */
-export const COMMIT_NAMES: readonly string[] = 'storeEmpty ack copies ackTimeoutMs detect merge why'.split(' ')
+export const COMMIT_NAMES: readonly string[] = 'storeEmpty ack copies ackTimeoutMs detect merge why isCleanup'.split(
+  ' ',
+)
 
 /** Options that the middleware, a store or a single commit can override. */
 type OverridableOptions = Required<

@@ -37,7 +37,12 @@ const BYTES: ReadonlyMap<ToldWhy, AttributeWrites> = new Map(
 export interface InvalidateOptions extends CommitOptions {
   /** The reason, which all members learn. Default: `logout` if the session has a principal, otherwise none. */
   readonly why?: ToldWhy
+  /** Whether the end is one of many, or of a session that no client has got. It does not wait as a logout does. @internal */
+  readonly isCleanup?: boolean
 }
+
+/** See {@link InvalidateOptions.isCleanup}. */
+export const CLEANUP: InvalidateOptions = { isCleanup: true }
 
 /** Whether an end for this reason also ends what `regenerate` has made of the session. */
 export function endsLineage(why: string): boolean {

@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer'
 import { SmallMap } from '../../base/collections/small-map.js'
 import { SessionOvertakenError } from '../../base/errors.js'
 import { warnOfUnknown } from '../../base/options.js'
+import { traceWait } from '../../base/trace.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { DeltaWrites } from '../../replication/model/delta.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
@@ -18,6 +19,7 @@ import type { IdHistory } from './ids/id-history.js'
 import { LargeAttributes } from './large-attributes.js'
 import type { LocalAttributes } from './local-attributes.js'
 import type { LocalRule } from './local-rule.js'
+import type { Logouts } from './logouts.js'
 import type { MergeStrategy } from './merge-strategy.js'
 import { type Merged, mergedBy, unlessOvertaken, wholeView } from './merged-writes.js'
 import { PRINCIPAL } from './principal.js'
@@ -29,7 +31,7 @@ import type { SessionDirectory } from './session-directory.js'
 import { CONTINUED, endsLineage, type InvalidateOptions, invalidationWrites, WHY } from './session-invalidation.js'
 import { isSuccessor, type SessionRoom } from './session-room.js'
 import { userOf } from './session-signals.js'
-import { unavailable } from './temporary.js'
+import { ignorable, unavailable } from './temporary.js'
 import type { UnstoredEnds } from './unstored-ends.js'
 
 interface SessionWriterDeps {
@@ -40,6 +42,7 @@ interface SessionWriterDeps {
   readonly copiesMax: number | undefined
   readonly stored: StoredReceipt | undefined
   readonly unstored: () => UnstoredEnds | undefined
+  readonly logouts: () => Logouts | undefined
   readonly room: SessionRoom | undefined
   readonly history: IdHistory | undefined
   /** See `ReceiptDeps`. */
@@ -110,11 +113,18 @@ export class SessionWriter {
       ? directory.index.claimants(session.id).filter(other => other !== key)
       : []
     for (const rival of rivals) store.invalidate(rival)
+    const isDeliberate = endsLineage(why ?? 'unknown')
+    const logouts = options.isCleanup === true || !isDeliberate ? undefined : this.#deps.logouts()
+    const spares = why === 'forced' ? undefined : logouts?.endSpares(session, kind === 'logout')
     const end = (): Promise<SendReceipt> | undefined => this.#sent(session, store.invalidate(key, send, last), send)
-    if (!endsLineage(why ?? 'unknown')) return end()
+    if (!isDeliberate) return end()
     history?.end(session)
     const unstored = this.#deps.unstored()
-    return unstored === undefined ? end() : unstored.run(session.id, kind === 'logout', end)
+    const receipt = unstored === undefined ? end() : unstored.run(session.id, kind === 'logout', end)
+    // Passport removes the user before it calls `regenerate`, and that write has waited already.
+    const hasWaited = kind !== 'logout' && session.reserved(WHY) !== undefined
+    if (!hasWaited) logouts?.note(session, send.ack)
+    return kind === 'logout' ? asLogout(receipt, session, send, logouts, spares) : receipt
   }
 
   changeId(session: Session, { id, writes }: IdChange, options: CommitOptions): Promise<SendReceipt> | undefined {
@@ -167,6 +177,8 @@ export class SessionWriter {
       return this.#unchanged()
     }
     const send = this.#sending(session, options)
+    const logouts = writes.get(WHY) === undefined ? undefined : this.#deps.logouts()
+    const spares = logouts?.endSpares(session, true)
     const issued = store.write(key, writes, send)
     if (issued === undefined) return this.#sent(session, issued, send) ?? this.#discarded(session, writes.keys())
     const former = writes.has(PRINCIPAL) ? userOf(delta.base(PRINCIPAL)) : undefined
@@ -174,7 +186,9 @@ export class SessionWriter {
     if (values !== undefined) for (const [stored, value] of values) delta.adopt(stored, value)
     this.#stored(session, key, writes)
     this.#large.check(writes, delta.scope)
-    return this.#sent(session, issued, send)
+    const receipt = this.#sent(session, issued, send)
+    logouts?.note(session, send.ack)
+    return asLogout(receipt, session, send, logouts, spares)
   }
 
   /** Applies the merge strategy: returns what to write, considering what other requests have written. */
@@ -243,6 +257,20 @@ export class SessionWriter {
     if (debug.enabled) debug('write of %d bytes sent (ack: %s, copies: %s)', issued.bytes, send.ack, send.copies)
     return traceCommit(send.promise(), issued.bytes)
   }
+}
+
+/** The same receipt, once the other members have the logout, and its spare sessions have ended. */
+function asLogout(
+  receipt: Promise<SendReceipt> | undefined,
+  { id }: Session,
+  { ack }: PendingReceipt<Session>,
+  logouts: Logouts | undefined,
+  spares: Promise<unknown> | undefined,
+): Promise<SendReceipt> | undefined {
+  if (receipt === undefined || logouts === undefined || ack === 'none') return receipt
+  const owners = logouts.wait(id)
+  if (owners === undefined && spares === undefined) return receipt
+  return ignorable(receipt.finally(() => Promise.all([owners, traceWait('confirmation', spares)])))
 }
 
 function debugShortfall({ applied, wanted, faulty }: SendReceipt, isLost: boolean): void {

@@ -14,9 +14,10 @@ import { clusterTimeOf, type SessionEnvironment } from '../session/session-envir
 import { invalidationWrites } from '../session/session-invalidation.js'
 import type { SessionManager } from '../session/session-manager.js'
 import { CHECK_LEAST_MS, CHECK_MAX_MS } from './enforcement.js'
-import { decodeLogin, type LoginPolicy, surplusOf } from './login-policy.js'
-import { checkValid, type LoginTerms, type LoginWriter, loginAttributes } from './login-writer.js'
+import { decodeLogin, isFull, type LoginPolicy, surplusOf } from './login-policy.js'
+import { checkValid, type LoginTerms, type LoginWriter, loginAttributes, nextClick } from './login-writer.js'
 import { distinct, type GroupLogin, loginsOf } from './session-summaries.js'
+import type { SpareSessions } from './spare-sessions.js'
 import { TaskList } from './task-list.js'
 import type { UserRecords } from './user-records.js'
 
@@ -58,6 +59,7 @@ export interface LoginLimitsDeps extends SessionEnvironment {
  */
 export class LoginLimits {
   readonly #deps: LoginLimitsDeps
+  readonly #spares: SpareSessions
   readonly #tasks: TaskList
   /** Principals to check. */
   readonly #due = new Set<string>()
@@ -70,25 +72,25 @@ export class LoginLimits {
   #changed = { atMs: Number.NEGATIVE_INFINITY, sinceMs: Number.POSITIVE_INFINITY }
   #isStopped = false
 
-  constructor(deps: LoginLimitsDeps) {
+  constructor(deps: LoginLimitsDeps, spares: SpareSessions) {
     const { clock, random } = deps
     this.#deps = deps
+    this.#spares = spares
     this.#tasks = new TaskList(clock, random, () => void this.#check())
     deps.onMember((id, isHere) => this.#viewChanged(id, isHere))
   }
 
   /** Logs in; see `Users.login`. */
   async login(session: Session, principal: string, policy: LoginPolicy, options: LoginTerms): Promise<SendReceipt> {
-    const { logins, receipts } = this.#deps
+    const { clock, logins, receipts } = this.#deps
     const { maxSessions, whenFull } = policy
     const { replaces } = options
     if (whenFull === 'refuse') {
       const others = (await this.#logins(principal)).filter(
-        login =>
-          !has(login, session.key) &&
-          !login.sessions.some(one => replaces?.includes(one) || replaces?.isDuplicate(one.id)),
+        login => !has(login, session.key) && !login.sessions.some(one => replaces?.includes(one)),
       )
-      if (others.length >= maxSessions) throw new LoginRefusedError(maxSessions)
+      if (isFull(others, maxSessions, nextClick(session, options, clock.wall())))
+        throw new LoginRefusedError(maxSessions)
       checkValid(this.#deps.sessions, session)
     }
     const before = loginAttributes(session, options.configuredLifetime)
@@ -129,26 +131,14 @@ export class LoginLimits {
 
   /** Ends what is above the limit after a login. Returns false if that login itself must be rolled back. */
   async #admits(principal: string, session: RecordKey, replaces: LoginTerms['replaces']): Promise<boolean> {
-    const { index, records } = this.#deps
-    const {
-      items: [found = []],
-      isComplete,
-    } = await index.byPrincipal([principal])
+    const { found, isComplete } = await this.#sessions(principal)
     // It may be that no owner with this login has responded.
-    const own = records.summarize(session)
+    const own = this.#deps.records.summarize(session)
     const logins = this.#joined([...found.filter(one => !replaces?.includes(one)), ...(own === undefined ? [] : [own])])
-    const isClick = (one: SessionSummary): boolean => one.key === session || replaces?.isDuplicate(one.id) === true
-    // Overlapping logins can see each other, so they must agree on the one that stays. Of a sign-on, only the key is the same for all.
-    const clicks = distinct(logins.flatMap(({ sessions }) => sessions.filter(isClick))).sort(
-      ({ signOn: a = '' }, { signOn: b = '' }) => Number(a > b) - Number(a < b),
-    )
-    const last = clicks.find(({ key }) => key !== session || replaces?.isAbandoned !== true) ?? clicks[0]
-    const isFull = surplusOf(logins).length > 0
-    const duplicates = logins.filter(login => isFull && login.sessions.some(isClick) && !has(login, last?.key))
-    const surplus = surplusOf(logins.filter(login => !duplicates.includes(login)))
+    const surplus = surplusOf(logins)
     const refuses = logins.find(login => has(login, session))?.policy?.whenFull === 'refuse'
-    const isAdmitted = !refuses || !surplus.some(login => has(login, last?.key))
-    if (isAdmitted) await this.#endAll(principal, refuses ? duplicates : [...duplicates, ...surplus])
+    const isAdmitted = !refuses || !surplus.some(login => has(login, session))
+    if (!refuses) await this.#endAll(principal, surplus)
     // If logins are refused, another member may be rolling back its own login at this moment.
     if (!isComplete || found.length >= PAGE_MAX || (refuses && surplus.some(login => !has(login, session))))
       this.#again([principal])
@@ -156,9 +146,17 @@ export class LoginLimits {
   }
 
   async #logins(principal: string): Promise<GroupLogin[]> {
-    const { items, isComplete } = await this.#deps.index.byPrincipal([principal])
+    const { found, isComplete } = await this.#sessions(principal)
     if (!isComplete) this.#again([principal])
-    return this.#joined(items[0] ?? [])
+    return this.#joined(found)
+  }
+
+  /** Leaves out the spare sessions that this member is ending, and waits for their end. */
+  async #sessions(principal: string): Promise<{ found: SessionSummary[]; isComplete: boolean }> {
+    const { index } = this.#deps
+    const ending = this.#spares.endingOf(principal)
+    const [{ items, isComplete }] = await Promise.all([index.byPrincipal([principal]), ending?.ended])
+    return { found: (items[0] ?? []).filter(one => !ending?.has(one)), isComplete }
   }
 
   #joined(sessions: readonly SessionSummary[]): GroupLogin[] {

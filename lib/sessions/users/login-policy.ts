@@ -1,6 +1,8 @@
 import { custom, oneOf, type RulesOf, resolve } from '../../base/options.js'
 import { decodeText, encodeText } from '../../channel/wire/text.js'
 import { compareStamps, type Stamp } from '../../replication/model/stamp.js'
+import type { SessionSummary } from '../contract/session-index.js'
+import { IN_FLIGHT_MS } from '../session/ids/history-table.js'
 
 const SESSIONS_MAX = 1_000_000
 
@@ -70,6 +72,51 @@ export function hasLimit(bytes: Uint8Array | undefined): boolean {
 export interface Login {
   readonly stamp: Stamp
   readonly policy: LoginPolicy | undefined
+  /** The digest of the session id that it has replaced, and when. After a double click, two logins have replaced the same one. */
+  readonly click?: { readonly formerId: string; readonly atMs: number } | undefined
+}
+
+/** See {@link Login.click}. */
+export type Click = NonNullable<Login['click']>
+
+/** Reads a login from what its session or sign-on has stored. */
+export function loginOf(stored: Pick<SessionSummary, 'note' | 'formerId'>): Omit<Login, 'stamp'> {
+  const { formerId } = stored
+  const note = decodeLogin(stored.note)
+  return { policy: note?.policy, click: note && formerId !== undefined ? { formerId, atMs: note.atMs } : undefined }
+}
+
+/**
+ * Whether two logins of one user count as one, because the server cannot know which cookie the browser has kept. A later login with the
+ * old cookie counts separately, or a saved cookie would bypass the limit.
+ */
+export function isDoubleClick(a: Click | undefined, b: Click | undefined): boolean {
+  return a !== undefined && a.formerId === b?.formerId && Math.abs(a.atMs - b.atMs) <= IN_FLIGHT_MS
+}
+
+/** Logins that count as one, the earliest first. */
+type Counted<L> = [L, ...L[]]
+
+/** Joins the logins of each double click. The result is in the order of the stamps. */
+function counted<L extends Login>(logins: readonly L[]): Counted<L>[] {
+  const all: Counted<L>[] = []
+  const byFormerId = new Map<string | undefined, Counted<L>>()
+  for (const login of [...logins].sort((a, b) => compareStamps(a.stamp, b.stamp))) {
+    const earlier = byFormerId.get(login.click?.formerId)
+    if (earlier !== undefined && isDoubleClick(earlier[0].click, login.click)) earlier.push(login)
+    else {
+      const clicks: Counted<L> = [login]
+      all.push(clicks)
+      byFormerId.set(login.click?.formerId, clicks)
+    }
+  }
+  return all
+}
+
+/** Whether these logins leave no room for a new one. A further click needs no room. */
+export function isFull(logins: readonly Login[], maxSessions: number, click: Click | undefined): boolean {
+  const others = counted(logins)
+  return others.length >= maxSessions && !others.some(([first]) => isDoubleClick(first.click, click))
 }
 
 /**
@@ -78,18 +125,18 @@ export interface Login {
  * may find too few, but never a wrong one.
  */
 export function surplusOf<L extends Login>(logins: readonly L[]): L[] {
-  const surplus: L[] = []
-  const standing: L[] = []
-  for (const login of [...logins].sort((a, b) => compareStamps(a.stamp, b.stamp))) {
-    const { maxSessions: max, whenFull } = login.policy ?? NO_LIMIT
+  const surplus: Counted<L>[] = []
+  const standing: Counted<L>[] = []
+  for (const clicks of counted(logins)) {
+    const { maxSessions: max, whenFull } = clicks[0].policy ?? NO_LIMIT
     if (max > 0 && whenFull === 'refuse' && standing.length >= max) {
-      surplus.push(login)
+      surplus.push(clicks)
       continue
     }
-    standing.push(login)
+    standing.push(clicks)
     if (max > 0 && whenFull === 'endOldest') surplus.push(...standing.splice(0, Math.max(0, standing.length - max)))
   }
-  return surplus
+  return surplus.flat() as L[]
 }
 
 const NO_LIMIT: LoginPolicy = { maxSessions: 0, whenFull: 'endOldest' }

@@ -12,14 +12,16 @@ import type { SessionEnvironment } from '../session/session-environment.js'
 import type { SessionManager } from '../session/session-manager.js'
 import { type Enforcement, LocalEnforcement, ORPHAN_MS } from './enforcement.js'
 import { checkDistributedPolicy, LoginLimits, type LoginLimitsDeps } from './login-limits.js'
-import type { LoginPolicy } from './login-policy.js'
-import { type LoginTerms, LoginWriter, signOnOf } from './login-writer.js'
+import { isFull, type LoginPolicy } from './login-policy.js'
+import { type LoginTerms, LoginWriter, nextClick } from './login-writer.js'
 import { isAwake, OwnerEnforcement } from './owner-enforcement.js'
+import { SpareSessions } from './spare-sessions.js'
 import { SIGN_ON, type UserLogin, type UserRecords } from './user-records.js'
 
 /** The rules for logins that depend on whether this member owns all sessions. `Users` picks one strategy when it is made. */
 export interface LoginStrategy {
   readonly enforcement: Enforcement
+  readonly spares: SpareSessions
   /** Defaults for the acknowledgement of a revocation. */
   readonly revocation: CommitOptions
   /** See `Users.login`. */
@@ -55,39 +57,29 @@ export interface UsersBackend extends Pick<SessionBackend, 'index' | 'watch'>, P
 
 /** For a member that owns all sessions. It decides alone, so a refused login throws at once. */
 export function localLogins(deps: StrategyDeps): LoginStrategy {
-  const { records, store } = deps
+  const { clock, records, store } = deps
   const enforcement = new LocalEnforcement(deps)
   const writer = new LoginWriter({ ...deps, enforcement, signOnsExpire: false })
   return {
     enforcement,
+    spares: new SpareSessions({ ...deps, enforcement }),
     revocation: {},
     login(session, principal, policy, options) {
       const { maxSessions, whenFull } = policy
       const { replaces } = options
       const isReplaced = (key: RecordKey): boolean => replaces?.includes({ key }) === true
-      const isOther = ({ sessions }: UserLogin): boolean =>
-        sessions.length > 0 && !sessions.some(key => key === session.key || isReplaced(key))
-      const isDuplicate = ({ sessions }: UserLogin): boolean =>
-        sessions.some(key => replaces?.isDuplicate(records.summarize(key)?.id))
-      const others = maxSessions > 0 ? records.logins(principal).filter(isOther) : []
-      const duplicates = others.length < maxSessions ? [] : others.filter(isDuplicate)
-      if (maxSessions > 0 && whenFull === 'refuse' && others.length - duplicates.length >= maxSessions)
-        throw new LoginRefusedError(maxSessions)
+      if (maxSessions > 0 && whenFull === 'refuse') {
+        const isOther = ({ sessions }: UserLogin): boolean =>
+          sessions.length > 0 && !sessions.some(key => key === session.key || isReplaced(key))
+        if (isFull(records.logins(principal).filter(isOther), maxSessions, nextClick(session, options, clock.wall())))
+          throw new LoginRefusedError(maxSessions)
+      }
       if (replaces === undefined) return writer.write(session, principal, policy, options)
-      // A member that had the new session before its notice would count it against the other request of a double click.
+      // The other click must hear of this login no later than its member gets the new session.
       replaces.announce()
       // Every member enforces the limit from the stored sessions, so one that would count must end together with the write.
       const endsAtOnce = !deps.needsQuorum || (maxSessions > 0 && records.sessions.keys(principal).some(isReplaced))
-      const written = (): void => {
-        const separate = duplicates.filter(({ signOn }) => signOn === undefined || signOn !== signOnOf(session))
-        const yields = separate.length > 0 && replaces.isAbandoned
-        const surplus = yields
-          ? records.logins(principal).filter(({ sessions }) => sessions.includes(session.key!))
-          : separate
-        replaces.written()
-        for (const login of surplus) enforcement.end(login, 'limit')
-        if (endsAtOnce) replaces.end()
-      }
+      const written = endsAtOnce ? replaces.end : replaces.written
       return writer.write(session, principal, policy, { ...options, replaces: { ...replaces, written } })
     },
     isInUse(signOn) {
@@ -108,10 +100,12 @@ export function distributedLogins(deps: StrategyDeps, backend: UsersBackend, def
   const { records, store } = deps
   const { index, topology, onMember } = backend
   const enforcement = new OwnerEnforcement({ ...deps, storedSignOns: index.signOns }, topology)
+  const spares = new SpareSessions({ ...deps, enforcement, index })
   const writer = new LoginWriter({ ...deps, enforcement, signOnsExpire: true })
-  const limits = new LoginLimits({ ...deps, index, topology, onMember, logins: writer })
+  const limits = new LoginLimits({ ...deps, index, topology, onMember, logins: writer }, spares)
   return {
     enforcement,
+    spares,
     // Any other member may own a session that must end.
     revocation: { copies: 'all' },
     login(session, principal, policy, options) {

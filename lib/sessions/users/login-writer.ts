@@ -5,17 +5,20 @@ import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import { type AttributeWrites, MAX_INACTIVE } from '../../replication/model/record-store.js'
 import type { CommitOptions } from '../session/delta-manager-options.js'
+import { FORMER_ID } from '../session/ids/history-table.js'
 import { LOGIN, PRINCIPAL, ROLES, writeRoles } from '../session/principal.js'
 import { ENDS_AT, PUBLIC_ID, type Session, sessionBehind } from '../session/session.js'
 import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
 import { LIFETIME, LIFETIME_NAMES, renewedLifetimeOf, startLifetime } from '../session/session-lifetime.js'
 import type { SessionManager } from '../session/session-manager.js'
 import type { Enforcement } from './enforcement.js'
-import { encodeLogin, type LoginPolicy } from './login-policy.js'
+import { type Click, encodeLogin, type LoginPolicy } from './login-policy.js'
 import { LostLogins, restore } from './lost-logins.js'
 import { SIGN_ON, SIGN_ON_ID, SUBJECT, type UserRecords } from './user-records.js'
 
 const SIGN_ON_ID_BYTES = 24
+
+type Attributes = readonly (readonly [string, Uint8Array | undefined])[]
 
 /** How a login is written. */
 export interface LoginWriteOptions extends Omit<CommitOptions, 'storeEmpty'> {
@@ -29,12 +32,9 @@ export interface LoginWriteOptions extends Omit<CommitOptions, 'storeEmpty'> {
 
 /** The session whose place a login takes. */
 export interface ReplacedSession {
+  readonly view: Session
   /** Whether a session is that one, or one that the login will share with another request. Neither counts towards the limit. */
   includes(session: { readonly key: RecordKey; readonly id?: string | undefined }): boolean
-  /** Whether a session was begun by an overlapping login, as after a double click. It ends first if the limit is reached. */
-  isDuplicate(id: string | undefined): boolean
-  /** Whether the client has cancelled the request. Its login then ends in place of a duplicate, whose cookie the client has. */
-  readonly isAbandoned: boolean
   /** Tells the other members of the login now. Otherwise that follows the write. */
   announce(): void
   /** Called when the login is written. It can still be lost or refused. */
@@ -46,6 +46,8 @@ export interface ReplacedSession {
 /** What only the HTTP layer knows of a login. */
 export interface LoginTerms extends LoginWriteOptions {
   readonly replaces?: ReplacedSession | undefined
+  /** The digest of the id that the request has come with, if the login gives it another one. */
+  readonly formerId?: string | undefined
   /** The application's `maxLifetime`, in seconds. */
   readonly configuredLifetime?: number | undefined
   /** Whether the `maxLifetime` goes on, although the session had no user. */
@@ -64,6 +66,13 @@ interface LoginWriterDeps extends SessionEnvironment {
 export function signOnOf(session: Session): RecordKey | undefined {
   const link = sessionBehind(session).reserved(SIGN_ON)
   return link === undefined ? undefined : decodeText(link)
+}
+
+/** The click of a login that is about to be written. */
+export function nextClick(session: Session, { formerId }: LoginTerms, atMs: number): Click | undefined {
+  const stored = session.reserved(FORMER_ID)
+  const digest = formerId ?? (stored && decodeText(stored))
+  return digest === undefined ? undefined : { formerId: digest, atMs }
 }
 
 /** Throws a SessionInvalidError if the session has ended, and a SessionUnavailableError if a cache has only evicted it. */
@@ -88,12 +97,19 @@ export class LoginWriter {
     session: Session,
     principal: string,
     policy: LoginPolicy,
-    { keepId, signOn, roles = [], replaces, keepsDeadline, configuredLifetime, ...send }: LoginTerms,
+    { keepId, signOn, roles = [], replaces, formerId, keepsDeadline, configuredLifetime, ...send }: LoginTerms,
   ): Promise<SendReceipt> | undefined {
     const { clock, records, enforcement, sessions, store } = this.#deps
     const note = encodeLogin({ atMs: clock.wall(), policy })
     const before = loginAttributes(session, configuredLifetime)
+    const hasLimit = policy.maxSessions > 0
+    if (hasLimit && formerId !== undefined) session.setReserved(FORMER_ID, encodeText(formerId))
+    const ofSignOn = [[LOGIN, note] as const, ...(hasLimit ? [[FORMER_ID, session.reserved(FORMER_ID)] as const] : [])]
     const { id, key, principal: formerPrincipal } = session
+    // The other request of a double click may have begun a sign-on since this one has loaded the session.
+    const shared = signOn === true && key !== undefined ? records.linked.text(key) : undefined
+    if (shared !== undefined && signOnOf(session) === undefined && records.signOns.text(shared) === principal)
+      session.setReserved(SIGN_ON, encodeText(shared))
     const link = signOnOf(session)
     const isSame = link !== undefined && records.signOns.text(link) === principal
     const isAgain = key !== undefined && keepId !== true && session.principal === principal
@@ -101,7 +117,7 @@ export class LoginWriter {
       keepsDeadline !== true && (before.get(PRINCIPAL) ?? session.pendingDelta.base(PRINCIPAL)) === undefined
     if (restarts) startLifetime(session, renewedLifetimeOf(session, configuredLifetime), clusterTimeOf(this.#deps)())
     session.principal = principal
-    const begun = signOn === true && !isSame ? this.#beginSignOn(principal, note, session) : undefined
+    const begun = signOn === true && !isSame ? this.#beginSignOn(principal, ofSignOn, session) : undefined
     session.setReserved(LOGIN, note)
     session.setReserved(ROLES, writeRoles(roles))
     if (!isSame) session.setReserved(SIGN_ON, begun === undefined ? undefined : encodeText(begun))
@@ -124,7 +140,7 @@ export class LoginWriter {
     })
     if (isAgain) sessions.history?.loggedInAgain(id, session.id)
     replaces?.written()
-    if (isSame) store.write(link, new Map([[LOGIN, note], ...(restarts ? deadlineOf(session) : [])]))
+    if (isSame) store.write(link, new Map([...ofSignOn, ...(restarts ? deadlineOf(session) : [])]))
     else if (link !== undefined) enforcement.unlinked(link, 'local', 'logout', formerPrincipal)
     enforcement.flush()
     return receipt
@@ -143,14 +159,14 @@ export class LoginWriter {
     this.#lost.stop()
   }
 
-  #beginSignOn(principal: string, note: Uint8Array, session: Session): RecordKey {
+  #beginSignOn(principal: string, login: Attributes, session: Session): RecordKey {
     const { random, store, signOnsExpire } = this.#deps
     const id = Buffer.from(random.bytes(SIGN_ON_ID_BYTES)).toString('base64url')
     const interval = signOnsExpire ? session.reserved(MAX_INACTIVE) : undefined
     const writes = new Map<string, Uint8Array | undefined>([
       [SIGN_ON_ID, encodeText(id)],
       [SUBJECT, encodeText(principal)],
-      [LOGIN, note],
+      ...login,
       ...deadlineOf(session),
       ...(interval === undefined ? [] : ([[MAX_INACTIVE, interval]] as const)),
     ])
@@ -159,7 +175,7 @@ export class LoginWriter {
 }
 
 /** The attributes with which a sign-on ends when the `maxLifetime` of this session does. */
-function deadlineOf(session: Session): (readonly [string, Uint8Array | undefined])[] {
+function deadlineOf(session: Session): Attributes {
   return session.endsInMs === undefined ? [] : [ENDS_AT, LIFETIME].map(name => [name, session.reserved(name)])
 }
 
@@ -167,7 +183,7 @@ function deadlineOf(session: Session): (readonly [string, Uint8Array | undefined
 export function loginAttributes(session: Session, configuredLifetime: number | undefined): AttributeWrites {
   const hasLifetime = (session.endsInMs ?? configuredLifetime) !== undefined
   return new Map(
-    [PUBLIC_ID, PRINCIPAL, ROLES, LOGIN, SIGN_ON, ...(hasLifetime ? LIFETIME_NAMES : [])].map(name => [
+    [PUBLIC_ID, PRINCIPAL, ROLES, LOGIN, FORMER_ID, SIGN_ON, ...(hasLifetime ? LIFETIME_NAMES : [])].map(name => [
       name,
       session.reserved(name),
     ]),

@@ -5,6 +5,7 @@ import type { AttributeWrites, RecordStore } from '../../replication/model/recor
 import { LOGIN } from '../session/principal.js'
 import type { Session } from '../session/session.js'
 import { sameBytes } from '../session/session-delta.js'
+import { CLEANUP } from '../session/session-invalidation.js'
 import type { SessionManager } from '../session/session-manager.js'
 import { SIGN_ON } from './user-records.js'
 
@@ -72,7 +73,7 @@ export class LostLogins {
     // The end of a user's session would also end a sign-on that is older than this login.
     if (before === undefined && signOn === undefined && session.reserved(SIGN_ON) !== undefined)
       session.principal = undefined
-    if (before === undefined) return void (await session.invalidate())
+    if (before === undefined) return void (await session.invalidate(CLEANUP))
     restore(session, before, formerId)
     await this.#deps.sessions.commit(session)
   }

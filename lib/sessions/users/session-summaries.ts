@@ -1,13 +1,13 @@
 import { creationDot, type RecordKey } from '../../replication/model/record-key.js'
 import { compareStamps } from '../../replication/model/stamp.js'
 import type { SessionSummary } from '../contract/session-index.js'
-import { decodeLogin, type Login } from './login-policy.js'
+import { type Login, loginOf } from './login-policy.js'
 
 /** Whether a value that came from the network describes a session. */
 export function isSessionSummary(value: unknown): value is SessionSummary {
-  const { key, id, signOn, stamp, note, createdAt, idleMs } = (value ?? {}) as Partial<SessionSummary>
+  const { key, id, signOn, stamp, note, formerId, createdAt, idleMs } = (value ?? {}) as Partial<SessionSummary>
   return (
-    [key, id, signOn ?? '', stamp?.origin].every(text => typeof text === 'string') &&
+    [key, id, signOn ?? '', formerId ?? '', stamp?.origin].every(text => typeof text === 'string') &&
     [createdAt, idleMs, stamp?.wallMs, stamp?.counter, stamp?.seq].every(Number.isFinite) &&
     Number.isSafeInteger(creationDot(key as string).seq) &&
     (note === undefined || note instanceof Uint8Array)
@@ -30,11 +30,11 @@ export function loginsOf(
 ): GroupLogin[] {
   const logins = new Map<RecordKey, GroupLogin>()
   for (const session of sessions) {
-    const { key, signOn, stamp, note } = session
+    const { key, signOn, stamp } = session
     let login = logins.get(signOn ?? key)
     if (login === undefined) {
       const shared = signOn === undefined ? undefined : signOnOf(signOn)
-      login = { ...(shared ?? { stamp, policy: decodeLogin(note)?.policy }), signOn, sessions: [] }
+      login = { ...(shared ?? { stamp, ...loginOf(session) }), signOn, sessions: [] }
       logins.set(signOn ?? key, login)
     }
     login.sessions.push(session)

@@ -21,6 +21,7 @@ import type { Ownership } from '../contract/topology.js'
 import type { AckLatency } from '../session/ack-latency.js'
 import { COMMIT_NAMES, type CommitOptions } from '../session/delta-manager-options.js'
 import { debug } from '../session/diagnostics.js'
+import { logouts } from '../session/logouts.js'
 import { checkPrincipal, checkRoles, ROLES, readRoles } from '../session/principal.js'
 import { type ReceiptOptions, Receipts } from '../session/receipts.js'
 import { SafeEmitter } from '../session/safe-emitter.js'
@@ -38,7 +39,7 @@ import { LocalIndex } from './local-index.js'
 import { type LoginPolicy, resolveLoginPolicy, type UsersOptions } from './login-policy.js'
 import type { LoginStrategy, StrategyDeps, UsersBackend } from './login-strategy.js'
 import { distributedLogins, localLogins } from './login-strategy.js'
-import { checkValid, type LoginWriteOptions, signOnOf } from './login-writer.js'
+import { checkValid, type LoginTerms, type LoginWriteOptions, signOnOf } from './login-writer.js'
 import { tellCaller } from './own-ends.js'
 import { type OldStores, Revocations } from './revocations.js'
 import { signOffs } from './sign-offs.js'
@@ -166,6 +167,8 @@ export class Users {
       enforcement: this.#enforcement,
     })
     this.#receipts = new Receipts(deps.receipts, () => {}, deps)
+    const ofManager = logouts.get(deps.sessions)
+    if (ofManager !== undefined) ofManager.endSpares = (...words) => this.#strategy.spares.end(...words)
     signOffs.set(deps.sessions, signOns => this.#revocations.signOff(signOns))
   }
 
@@ -236,6 +239,8 @@ export class Users {
     const policy = resolveLoginPolicy({ maxSessions, whenFull }, '')
     checkValid(this.#deps.sessions, session)
     if (this.isRevoked(session)) throw new SessionInvalidError(session.id)
+    const { replaces, formerId }: LoginTerms = rest
+    void this.#strategy.spares.end(replaces?.view ?? session, true, { hasLimit: policy.maxSessions > 0, formerId })
     return this.#strategy.login(session, principal, policy, rest)
   }
 
@@ -430,8 +435,11 @@ export class Users {
     tellCaller(({ id }) => id === session.id)
     const link = signOnOf(session)
     // The sign-on ends first, so that members mostly know this when they learn that the session has ended.
-    if (link !== undefined && !session.isInvalidated && !session.isReadOnly)
+    if (link !== undefined && !session.isInvalidated && !session.isReadOnly) {
+      // Only the sign-on knows of a double click in another application.
+      if (options.why === 'logout') void this.#strategy.spares.end(session, true)
       this.#enforcement.signOff(link, session.key)
+    }
     const receipt = session.invalidate(options)
     this.#enforcement.flush()
     return receipt

@@ -19,7 +19,9 @@ for (const [title, setUp] of sampleOf(Object.entries(SET_UPS))) {
 }
 
 test('without a quorum the same run finds logouts that are not final', async t => {
-  const broken = await runQuorum(1, { names: ['a', 'b', 'c'], sessions: {} })
+  // A member that wakes late is still catching up when the cut heals, so one run may not show each fault.
+  const broken: string[] = []
+  for (const seed of [1, 2]) broken.push(...(await runQuorum(seed, { names: ['a', 'b', 'c'], sessions: {} })))
   for (const fault of ['cut off', 'deaf', 'pause and cut'])
     t.true(broken.includes(`"${fault}": a logout is not final`), fault)
 })

@@ -44,12 +44,15 @@ const VISITS: Record<Exclude<Mount, 'drop-in'>, readonly Action[]> = {
 
 for (const setUp of EMBEDDED.filter(({ isDurable }) => !isDurable)) {
   for (const mount of ['middleware', 'store'] as const) {
-    test(`session ids: ${setUp.name}, ${mount}: a login, logout or new id sends one notice`, async t => {
+    test(`session ids: ${setUp.name}, ${mount}: a login or new id sends one notice, and a logout at most two`, async t => {
       const { visit } = await browse(t, setUp, mount)
       // The first write has no helper cookies, so it may wait for all owners.
       t.true((await visit('write')).notices <= 1)
+      // With more than two owners, a logout first waits for a round trip to all of them.
+      const logout = setUp.kind === 'delta' ? 2 : 1
+      const expected: Partial<Record<Action, number>> = { write: 0, logout, message: logout }
       for (const action of ['write', ...VISITS[mount]] as const)
-        t.is((await visit(action)).notices, action === 'write' ? 0 : 1, action)
+        t.is((await visit(action)).notices, expected[action] ?? 1, action)
     })
   }
 }

@@ -83,7 +83,7 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
       }
     })
 
-    test(`${title}: at the limit, a login replaces the overlapping ones, and at least one stays valid`, async t => {
+    test(`${title}: at the limit, overlapping logins count as one, and all stay valid`, async t => {
       const group = await setUp.start(t)
       const site = new AccountSite(group, mount, options)
       const rows = ['endOldest', 'refuse'].flatMap(whenFull =>
@@ -95,23 +95,16 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
         const [ofPhone, jar] = [await visitor(site, user), await visitor(site, [undefined, user, 'eve'][n % 3])]
         const form = { ...LIST, maxSessions: 2, whenFull }
         const jars = await click(group, site, jar, user, form, clicksOf(count, gapMs, step))
-        clicked.push({ user, ofPhone, jars, isKnown: step === 0 || gapMs >= 30, isOrdered: gapMs >= 30 })
+        clicked.push({ user, ofPhone, jars })
       }
       await group.elapse(2_500)
-      for (const { user, jars, ofPhone, isKnown, isOrdered } of clicked) {
-        const valid = []
-        for (const [n, jar] of jars.entries()) {
-          const [found, names] = (await site.visit(jar, show)) as string[]
-          if (found === user && names === `cart,click${n}`) valid.push(n)
-        }
-        t.true(isOrdered ? valid.includes(jars.length - 1) : valid.length > 0, user)
-        if (isKnown) t.deepEqual(await site.usersOf(ofPhone), [user])
-        // The sessions of one sign-on count as one login.
-        if (!('signOn' in options)) t.is(await countOf(group, user), 2, user)
+      for (const { user, jars, ofPhone } of clicked) {
+        for (const [n, jar] of jars.entries()) t.deepEqual(await site.visit(jar, show), [user, `cart,click${n}`])
+        t.deepEqual(await site.usersOf(ofPhone), [user])
       }
     })
 
-    test(`${title}: the slow response of a replaced login leaves the cookie alone`, async t => {
+    test(`${title}: the slow response of the first click leaves the user logged in`, async t => {
       const group = await setUp.start(t, { users: { maxSessions: 1, whenFull: 'refuse' } })
       const site = new AccountSite(group, mount, options)
       const jar = await visitor(site)
@@ -229,13 +222,13 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
       }
     })
 
-    test(`${title}: a late second click keeps the list, although the limit ends the first one's session`, async t => {
+    test(`${title}: a late second click keeps the list at the limit`, async t => {
       const group = await setUp.start(t, { users: { maxSessions: 1 } })
       const site = new AccountSite(group, mount, options)
       const jar = await visitor(site)
       for (const own of [new Map(jar), jar])
         await site.visit(own, session => session().login('ann', LIST)).then(() => group.elapse(200))
-      t.deepEqual([await site.visit(jar, show), await countOf(group, 'ann')], [['ann', 'cart'], 1])
+      t.deepEqual([await site.visit(jar, show), await countOf(group, 'ann')], [['ann', 'cart'], 2])
     })
 
     test(`${title}: a slow login takes nothing from a destroyed session, or from an older login`, async t => {
@@ -523,8 +516,8 @@ for (const adapter of adapters) {
       const browsers = [first, ...ports.map(port => new Browser(port, first.cookies))]
       await group.settled(Promise.all(browsers.map(browser => browser.get('/login').then(() => checks.shift()?.()))))
       const pages = await group.settled(Promise.all(browsers.map(browser => browser.get('/'))))
-      t.is(pages.filter(({ text }) => text === 'ann,tea,86400').length, maxSessions || 3)
-      t.is(await countOf(group, 'ann'), maxSessions || 3)
+      t.is(pages.filter(({ text }) => text === 'ann,tea,86400').length, 3)
+      t.is(await countOf(group, 'ann'), 3)
     })
 }
 

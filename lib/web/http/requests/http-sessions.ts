@@ -7,6 +7,7 @@ import { untilCaughtUp } from '../../../replication/repair/fresh-waits.js'
 import { type CleanCommits, cleanCommits } from '../../../sessions/session/clean-commits.js'
 import { HistoryTable, RECENT_MS } from '../../../sessions/session/ids/history-table.js'
 import type { HistoryForHttp } from '../../../sessions/session/ids/id-history.js'
+import { logouts } from '../../../sessions/session/logouts.js'
 import type { Session } from '../../../sessions/session/session.js'
 import type { SessionManager } from '../../../sessions/session/session-manager.js'
 import { isNearlyOverdue } from '../../../sessions/session/session-numbers.js'
@@ -136,6 +137,11 @@ export class HttpSessions {
     if (view.key === undefined || !view.isValid || view.isReadOnly) return false
     if (!view.isRenamed) return this.manager.isFormerId?.(view.id, RECENT_MS) === true
     return except === undefined || this.history.principalOf(view) !== except
+  }
+
+  /** Call it if a request that has replaced this session turns out to be a logout; see `Logouts`. */
+  awaitLogout(id: string): Promise<void> | undefined {
+    return logouts.get(this.manager)?.wait(id)
   }
 
   discard(session: Session): undefined {

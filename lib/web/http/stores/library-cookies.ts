@@ -28,6 +28,8 @@ export interface CookieChange {
   readonly isMeant: boolean
   /** Whether the new session is of no use to the client, because it has ended or has lost all that it was to keep. */
   readonly isVoid: boolean
+  /** If the request has turned out to be a logout, waits until the other members have it. */
+  awaitLogout(): Promise<void> | undefined
   /** Reports that the client does not get its new session. */
   withhold(): void
 }

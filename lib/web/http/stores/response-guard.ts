@@ -239,6 +239,7 @@ class ResponseGuard {
     const result = this.#outlet.writeHead(args)
     // express-session sets its cookie only during that call.
     this.holdOutput(change && announce(res, change))
+    this.holdOutput(change?.awaitLogout())
     return result
   }
 

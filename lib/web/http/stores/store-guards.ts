@@ -77,8 +77,9 @@ export class StoreGuards {
       if (this.#store.start.now === undefined) return undefined
       const { sessions } = this.#store
       const { history } = sessions
-      const { atMs = history.table.now(), sentId, principal: before } = visit.arrival ?? {}
+      const { atMs = history.table.now(), id, sentId, principal: before, user } = visit.arrival ?? {}
       const view = current()
+      const after = this.#userOf(view)
       const keptNothing = visit.hasKeptNothing === true
       // A logout or a login in another request can end a new session before its cookie has left.
       const isLost = view?.isNew === true && view.key !== undefined && !view.isInvalidated && sessions.isOutdated(view)
@@ -87,12 +88,14 @@ export class StoreGuards {
         view !== null &&
         (hasFailed ? view?.key === undefined || !view.isValid : visit.hasDeletedCookie === true && !isStored(view))
       const isEmptied = keptNothing && view?.isValid === true && view.names().length === 0
+      const hasLostUser = visit.hasAskedToEnd === true && (before ?? user) !== undefined && after === undefined
       return {
         history,
+        awaitLogout: () => (id !== undefined && (view === null || hasLostUser) ? sessions.awaitLogout(id) : undefined),
         atMs,
         sentId,
         before,
-        after: this.#userOf(view),
+        after,
         isMeant: view === null || (visit.hasAskedToEnd === true && !keptNothing),
         isVoid: isLost || isRefused || isEmptied || this.#isUnstoredLogout(visit, view),
         withhold() {

@@ -7,6 +7,7 @@ import type { CommitOptions } from '../../../sessions/session/delta-manager-opti
 import { endKindOf, markEnd } from '../../../sessions/session/end-kind.js'
 import { digestOf, FORMER_ID } from '../../../sessions/session/ids/history-table.js'
 import type { Session } from '../../../sessions/session/session.js'
+import { CLEANUP } from '../../../sessions/session/session-invalidation.js'
 import type { CreateSessionOptions, ViewOptions } from '../../../sessions/session/session-manager.js'
 import { markSuccessor } from '../../../sessions/session/session-room.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
@@ -365,7 +366,7 @@ export class StoredSessions<R = never> {
 
   /** Ends each of them. Rejects with a SessionUnavailableError if some may be left. */
   async clear(): Promise<void> {
-    const endAll = (): Promise<void> => this.visitAll((_sid, view) => view.invalidate())
+    const endAll = (): Promise<void> => this.visitAll((_sid, view) => view.invalidate(CLEANUP))
     // Many sessions take many turns. The second pass finds those that have got a new id meanwhile.
     if (this.sessions.hasAllLocally && !this.sessions.hasFewLocally) await endAll()
     await endAll()

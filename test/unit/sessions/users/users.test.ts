@@ -9,6 +9,7 @@ import type { Session } from '../../../../lib/sessions/session/session.js'
 import {
   decodeLogin,
   encodeLogin,
+  isFull,
   surplusOf,
   type UsersOptions,
   type WhenFull,
@@ -125,6 +126,34 @@ for (const [logins, surplus] of policies) {
         .join(' '),
       surplus,
     )
+  })
+}
+
+/** Such as `3a`: a login at second 3 that has replaced the session id `a`. */
+function clicksIn(texts: string, maxSessions: number, whenFull: WhenFull) {
+  return texts.split(' ').map(name => {
+    const [, at = '', formerId] = /^(\d+)([a-z])?$/.exec(name) ?? []
+    const click = formerId === undefined ? undefined : { formerId, atMs: 1_000 * Number(at) }
+    return { name, stamp: stampAt(Number(at)), policy: { maxSessions, whenFull }, click }
+  })
+}
+
+for (const [logins, maxSessions, ended, refused] of [
+  ['1a 2a 3a', 1, '', ''],
+  ['1a 11a', 1, '', ''],
+  ['1a 9a 12a', 1, '1a 9a', '12a'],
+  ['1a 2b', 1, '1a', '2b'],
+  ['1 2', 1, '1', '2'],
+  ['1a 2a 3b', 1, '1a 2a', '3b'],
+  ['1a 2b 3a', 2, '', ''],
+  ['1a 2b 3b 4c', 2, '1a', '4c'],
+] as const) {
+  test(`a double click counts once: the logins ${logins} with a limit of ${maxSessions}`, t => {
+    const surplus = (whenFull: WhenFull): string[] =>
+      surplusOf(clicksIn(logins, maxSessions, whenFull)).map(({ name }) => name)
+    t.deepEqual([surplus('endOldest').join(' '), surplus('refuse').join(' ')], [ended, refused])
+    const all = clicksIn(logins, maxSessions, 'refuse')
+    t.is(isFull(all.slice(0, -1), maxSessions, all.at(-1)?.click), refused !== '')
   })
 }
 

@@ -7,9 +7,11 @@ import { SendError } from '../../../../channel/send-error.js'
 import type { SendReceipt } from '../../../../channel/topic.js'
 import { encodeText } from '../../../../channel/wire/text.js'
 import { endKindOf, markEnd } from '../../../../sessions/session/end-kind.js'
+import { digestOf } from '../../../../sessions/session/ids/history-table.js'
 import { LINEAGE } from '../../../../sessions/session/ids/id-history.js'
 import { RepeatedLogins } from '../../../../sessions/session/ids/repeated-logins.js'
 import type { Session } from '../../../../sessions/session/session.js'
+import { CLEANUP } from '../../../../sessions/session/session-invalidation.js'
 import {
   continueLifetime,
   lifetimeOf,
@@ -204,8 +206,10 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     }
     const keepsDeadline = names === undefined && former !== undefined
     const { send, lifetime: configuredLifetime } = this.gate
+    const { id: sentId } = this.cookies.sent
     const terms: LoginTerms = {
       ...send,
+      formerId: keepsId || sentId === undefined ? undefined : digestOf(sentId),
       signOn: this.signOn !== undefined,
       keepsDeadline,
       configuredLifetime,
@@ -244,7 +248,6 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
       repeats: history && id ? new RepeatedLogins(history, id, call, cookies.client.sinceMs) : undefined,
       isThere: session => this.#isThere(session),
       maySwitch: () => this.stage === 'open' && !this.areHeadersSent,
-      isAbandoned: () => this.isOver,
       create: attributes => {
         const session = this.#successorOf(old, attributes, terms.keepsDeadline === true ? 'continued' : 'renewed')
         this.beforeLogin(session, names === undefined)
@@ -256,7 +259,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
         cookies.keepTokenOf(session)
         return receipt
       },
-      discard: session => void this.writes.run(() => session.invalidate()),
+      discard: session => void this.writes.run(() => session.invalidate(CLEANUP)),
     }).run()
   }
 

@@ -31,7 +31,6 @@ interface LoginCall {
   isThere(session: Session): boolean
   /** Whether the response can still get another cookie. */
   maySwitch(): boolean
-  isAbandoned(): boolean
   create(attributes: Attributes): Session
   /** Gives the application another session, and returns a function that undoes this. */
   switchTo(session: Session, from: Session): () => void
@@ -67,7 +66,7 @@ export class ReplacingLogin {
       await Promise.all(repeats.replacing.map(login => this.#load(login)))
     const mayKeep = isThere(old) || (!old.isInvalidated && this.#isReplaced(hadUser))
     this.#followsEnd = old.key === undefined ? !repeats?.replacing.length : !mayKeep
-    // A late second click has found no session. It reads the first login now, because a limit may end that one.
+    // A late second click has found no session. It reads the first login now, because a member of 0.8.0 may end that one.
     const recent = old.key === undefined && names.length > 0 ? (repeats?.recent ?? []) : []
     const listedIn = (found: (Session | undefined)[]): Attributes =>
       found
@@ -157,11 +156,10 @@ export class ReplacingLogin {
     let ended: { readonly receipt: Promise<unknown> | undefined } | undefined
     const overlaps = (id: string | undefined): boolean => repeats?.overlapping.some(login => login.id === id) === true
     const replaces: ReplacedSession = {
+      view: from,
       includes: ({ key, id }) =>
         key !== session.key &&
         (key === from.key || key === presentOf(session).key || (names === undefined && overlaps(id))),
-      isDuplicate: id => names !== undefined && overlaps(id),
-      isAbandoned: this.#call.isAbandoned(),
       announce: () => {
         if (session.isNew && (from.key !== undefined || repeats?.overlapping.length))
           this.#announced ??= repeats?.announce(session, sessions.clusterMs(), this.#followsEnd)
