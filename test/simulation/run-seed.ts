@@ -84,6 +84,8 @@ class SeedRun {
   readonly #pace: Pace
   readonly #settings: string
   #healMs = 0
+  /** A process ignores a jump of its clock, but one that starts after the jump takes it for the time. */
+  #hasOffset = false
 
   constructor(seed: number, stack: StackName, broken: Partial<ReplicationRules>, wanted: PaceName | undefined) {
     this.#seed = seed
@@ -153,10 +155,11 @@ class SeedRun {
 
   get #knowsTime(): boolean {
     const { injected } = this.#faults
-    return !injected.has('clock offset') && (this.#hasUptime || !injected.has('suspension'))
+    return !this.#hasOffset && !injected.has('clock offset') && (this.#hasUptime || !injected.has('suspension'))
   }
 
   #launch(launch: Launch, setup: NodeSetup): SimNode | Promise<SimNode> {
+    this.#hasOffset ||= this.#world.cluster.host(launch.name).wallOffsetMs !== 0
     if (this.#hasUptime) Object.assign(launch.runtime.clock, { uptime: setup.now })
     const launched = this.#stack(launch, setup)
     if (launched instanceof Promise) {
