@@ -6,10 +6,12 @@ import { OLD_STORES, startServer } from '../deployments/old-stores.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { temporaryFolder } from '../helpers/temporary-folder.js'
 import type { Application } from './server.js'
-import { type Kind, type Server, Site } from './site.js'
+import { type Kind, type Server, Site, UNCOUNTED } from './site.js'
 
 const MIXED: readonly Kind[] = ['browser', 'browser', 'browser', 'api', 'api', 'cache', 'limiter']
 const SHED = 'guest read: status 503'
+/** While a server joins or shuts down, two members can briefly count one key. The manual allows a few such hits. */
+const UNCOUNTED_MAX = 5
 
 const SITES: Record<string, Application & { kinds?: readonly Kind[]; persists?: true; visitors?: number }> = {
   'the defaults': {},
@@ -34,12 +36,15 @@ for (const [title, { kinds = MIXED, persists, visitors = 450, ...application }] 
     await first!.worker.ask('fill', { count: 2_000, bytes: 1_000 })
     await site.rush(visitors, kinds)
     await site.serve(2_500)
+    t.deepEqual(site.faults, {})
     await site.add()
     await site.serve(800)
     t.is(await site.servers.shift()!.worker.ask('drain', null), 0)
     await site.serve(500)
     await site.calm()
-    t.deepEqual(site.faults, {})
+    const { [UNCOUNTED]: uncounted = 0, ...faults } = site.faults
+    t.deepEqual(faults, {})
+    t.true(uncounted <= UNCOUNTED_MAX, `${uncounted} uncounted hits`)
     t.false(site.warnings.has('TRIBELINE_STALE_SESSION'))
   })
 }
@@ -138,7 +143,8 @@ test.serial('pages that render after an unbounded query fail no probe, and cause
 })
 
 test.serial('a server that is busy with public pages keeps up with the writes of the others', async t => {
-  const site = new Site(t, { renderMs: 40 })
+  // With turns of 320 ms, the manual allows a second for such a burst, and says to raise `catchUpMs`.
+  const site = new Site(t, { renderMs: 40, catchUpMs: 2_000 })
   const [writer, , busy] = await site.add(3)
   await site.rush(8, ['public'], busy)
   await site.serve(75)

@@ -33,6 +33,8 @@ export interface Application {
   readonly poolSize?: number
   /** How long each page blocks its process. Default 10. */
   readonly renderMs?: number
+  /** The option of the drop-in. */
+  readonly catchUpMs?: number
 }
 
 /** The orders of a web server. It tells its parent the codes of its warnings, and events that load must not cause. */
@@ -57,7 +59,8 @@ function render(ms = 10): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 }
 
-function expressApp({ hasStore, shedder, maxEventLoopDelay, poolSize = 0, renderMs }: Application): RequestListener {
+function expressApp(application: Application): RequestListener {
+  const { hasStore, shedder, maxEventLoopDelay, poolSize = 0, renderMs, catchUpMs } = application
   const app = express().get('/ready', readyHandler(cluster))
   app.use('/admin', adminHandler(cluster, { authorize: () => ['read'] }))
   const isTooBusy = shedder && load(shedder)
@@ -84,7 +87,7 @@ function expressApp({ hasStore, shedder, maxEventLoopDelay, poolSize = 0, render
   const options = { secret, resave: false, saveUninitialized: false }
   if (hasStore)
     app.use(routeCookie({ cluster, secret }), expressSession({ ...options, store: new TribelineStore({ cluster }) }))
-  else app.use(session({ ...options, cluster }))
+  else app.use(session({ ...options, cluster, ...(catchUpMs && { catchUpMs }) }))
   const dataOf = (req: Request): { user?: string; count?: number } => (req.session ?? {}) as object
   const shown = (req: Request): string => (dataOf(req).user ? `${dataOf(req).user} ${dataOf(req).count}` : 'nobody')
   page('read', (_, req) => shown(req))

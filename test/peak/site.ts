@@ -12,6 +12,9 @@ import type { Application, PeakOrders } from './server.js'
 const ORIGIN = 'http://shop.test/'
 const TRAFFIC_MS_MAX = 120_000
 
+/** The fault of a hit whose count lacks an earlier one, so that it could pass a limit. */
+export const UNCOUNTED = 'an uncounted hit'
+
 /** The pages of a visit, with their right responses. `replay` sends the cookies from before the logout. */
 type Visit = (key: string) => (readonly [page: string, text: string])[]
 
@@ -160,6 +163,7 @@ export class Site {
       const headers = kind === 'api' ? { cookie: /connect\.sid=[^;]*/.exec(cookie)?.[0] ?? '' } : { ...BROWSER, cookie }
       const server = (await choose?.(page)) ?? this.servers[this.#requests++ % this.servers.length]!
       const text = await this.get(server, `/${page === 'replay' ? 'read' : page}/${key}`, headers, jar)
+      if (page === 'hit' && Number(text) < Number(right)) return this.#fault(UNCOUNTED)
       if (text !== right) return this.#fault(`${kind} ${page}: ${text.replace(key, 'visitor')}`)
       this.served++
       await delay(20)
