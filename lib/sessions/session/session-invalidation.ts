@@ -20,12 +20,12 @@ const REASONS: readonly ToldWhy[] = ['logout', 'limit', 'forced', 'signOff', 'ex
  * Why a session ended.
  *
  * - `logout`: the user logged out, or the application called `invalidate`.
- * - `limit`: its principal had more sessions than allowed.
+ * - `limit`: its principal had more sessions than allowed, or it was the unused session of a double click.
  * - `forced`: `Users.end` or `Users.endAll` ended it.
  * - `signOff`: the sign-on that it belonged to has ended.
  * - `expired`: it was unused for too long, or reached its `maxLifetime`.
- * - `unknown`: no reason was given. This is so for sessions without a principal, for those that an older version ended,
- *   and for those that ended while this member was disconnected.
+ * - `unknown`: no reason was given. This is so for sessions without a principal, for those that a login with the same sign-on has
+ *   replaced, for those that an older version ended, and for those that ended while this member was disconnected.
  */
 export type SessionWhy = ToldWhy | 'unknown'
 
