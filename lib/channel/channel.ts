@@ -157,7 +157,7 @@ export class Channel extends Emitter<ChannelEvents> {
       members: () => this.members,
       absent: () => this.absent,
       protocolOf: id => this.#coordinator.protocolOf(id),
-      isSilent: id => this.#coordinator.silent.has(id),
+      isSilent: id => this.isSilent(id),
       hasLeftExcused: id => this.#coordinator.hasLeftExcused(id),
       hasStopped: () => this.#hasEnded(),
       openRpc: handler => new RpcChannel(clock, listener => this.#hub.open(HANDLERS_TOPIC, listener), handler),
@@ -291,6 +291,11 @@ export class Channel extends Emitter<ChannelEvents> {
   /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be isolated. */
   hasEnded(id: MemberId): boolean {
     return this.#coordinator.hasEnded(id)
+  }
+
+  /** Whether a member has owed this one a response for a while. @internal */
+  isSilent(id: MemberId): boolean {
+    return this.#coordinator.silent.has(id)
   }
 
   /** Whether this member has synchronized with the group's clock. */

@@ -37,6 +37,7 @@ import { Departures } from './departures.js'
 import { type DrainOptions, type DrainReport, drain, type ResolvedDrainOptions, resolveDrainOptions } from './drain.js'
 import { drainOnSignal, type Slot, slots, watchSlot } from './drain-on-signal.js'
 import { DuplicateNames } from './duplicate-names.js'
+import { whenFolderIsUnknown } from './fetch-watch.js'
 import { fetchProgressOf, MemberHandOver } from './hand-over.js'
 import { watchOverload } from './overload.js'
 import { adminDepsOf, SessionLayer } from './session-layer.js'
@@ -192,7 +193,9 @@ export class Cluster extends Emitter<ClusterEvents> implements SessionHost {
       // `createCluster` reports it.
       () => {},
     )
-    this.#ready = backend.ready.then(() => this.#layer.awaitFirstWrite())
+    // A draining host of an earlier release would leave with its maps, which the application opens only after the start.
+    const hasEarlierHost = (): Promise<void> => whenFolderIsUnknown(this.#fetches, channel.hosts)
+    this.#ready = backend.ready.then(() => this.#layer.awaitFirstWrite(hasEarlierHost))
   }
 
   /** This member's name. */

@@ -1,16 +1,28 @@
 import type { Clock } from '../base/runtime/runtime.js'
 import { TimeLimit } from '../base/runtime/time-limit.js'
-import type { MemberId } from '../channel/membership/member.js'
+import type { Member, MemberId } from '../channel/membership/member.js'
 import type { RpcChannel } from '../channel/rpc/rpc-channel.js'
 import { NO_PROGRESS_MS } from '../replication/repair/hand-over.js'
 
 const ASK_EVERY_MS = 500
 
-/** The part that a member names while its start waits for the first write of its folder. It opens its maps only after that. */
+/** The part that advances while a start waits for the first write of its folder, and is 0 otherwise. Maps are opened only after that. */
 export const FOLDER = 'folder'
 
 /** For the sessions and for each map or counters of a member: a number that changes while their copy advances. */
 export type FetchProgress = readonly (readonly [part: string, progress: number])[]
+
+/** Resolves if one of these members has a release up to 0.8.0, whose drain does not wait for {@link FOLDER}. Never rejects. */
+export function whenFolderIsUnknown(rpc: RpcChannel, members: readonly Member[]): Promise<void> {
+  return new Promise(resolve => {
+    const ask = async ({ id }: Member): Promise<void> => {
+      const { replies, missing } = await rpc.request(null, { to: [id] })
+      const parts = replies[0]?.value as FetchProgress | undefined
+      if (missing[0]?.reason === 'rejected' || parts?.every(([part]) => part !== FOLDER)) resolve()
+    }
+    for (const member of members) ask(member).catch(() => {})
+  })
+}
 
 /** The copy of one part of the data to one member. */
 interface Fetch {
@@ -40,9 +52,9 @@ export class FetchWatch {
     this.#poll()
   }
 
-  /** Whether a member has yet to respond to the last request. */
-  get isAsking(): boolean {
-    return this.#asked.size > 0
+  /** The members that have yet to respond to the last request. */
+  get asked(): MemberId[] {
+    return [...this.#asked]
   }
 
   /** The time until none of these copies has advanced for {@link NO_PROGRESS_MS}. */
@@ -74,7 +86,7 @@ export class FetchWatch {
       const before = this.#fetches.get(member + part)
       if (this.#isStopped || before?.progress === progress) continue
       before?.patience?.cancel()
-      const advances = before !== undefined || part === FOLDER
+      const advances = before !== undefined || (part === FOLDER && progress > 0)
       const patience = advances ? new TimeLimit(this.#clock, NO_PROGRESS_MS) : undefined
       this.#fetches.set(member + part, { member, part, progress, patience })
     }

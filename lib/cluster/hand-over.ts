@@ -57,7 +57,7 @@ export function timeToKillMs({ killTimeoutMs }: Supervisor = {}): number | undef
 export function fetchProgressOf(layer: SessionLayer, shared: SharedState): FetchProgress {
   const { backend, replicated, firstWriteMs } = layer
   return [
-    ...(firstWriteMs === undefined ? [] : [[FOLDER, firstWriteMs] as const]),
+    [FOLDER, firstWriteMs],
     [SESSIONS, replicated.scope.replica.transferProgress + (backend.transferProgress ?? 0)],
     ...shared.replicated.map(entriesOf).map(({ name, shared }) => [name, shared.repair.progressAtMs] as const),
   ]
@@ -81,6 +81,7 @@ export class MemberHandOver {
   async run(timeoutMs: number, maxMs: number): Promise<HandOverReport[]> {
     const {
       runtime: { clock },
+      channel,
       fetches,
     } = this.#deps
     const [limit, endMs] = [new TimeLimit(clock, timeoutMs), clock.monotonic() + maxMs]
@@ -93,8 +94,8 @@ export class MemberHandOver {
             watch.leftMs((id, part) => this.#saves(id, part)),
           )
     let reports = await this.#attemptWithin(limit)
-    if (this.#missing.length > 0)
-      await pollUntil(clock, () => !watch.isAsking || this.#signal.aborted, Math.min(RESPONSE_MS, limit.leftMs))
+    const hasHeard = (): boolean => this.#signal.aborted || watch.asked.every(id => channel.isSilent(id))
+    if (this.#missing.length > 0) await pollUntil(clock, hasHeard, Math.min(RESPONSE_MS, limit.leftMs))
     let warned: Promise<void> | undefined
     for (let ms = moreMs(); ms > 0; ms = moreMs()) {
       if (limit.leftMs === 0) warned ??= this.#warnOfDelay()
