@@ -1,6 +1,7 @@
 // With `saveUninitialized`, health checks begin sessions. They must not fail when the sessions have reached their limit.
 import { promisify } from 'node:util'
 import test from 'ava'
+import { NO_ROOM } from '../../../lib/sessions/session/session-room.js'
 import { outcomesOf } from '../../../lib/web/http/requests/request-outcomes.js'
 import { AccountSite, type Handler } from '../../conformance/account-site.js'
 import { EMBEDDED } from '../../conformance/set-ups.js'
@@ -9,13 +10,19 @@ const WRITES: Record<string, Handler> = {
   'an attribute': session => (session().cart = 'tea'),
   'a login': session => session().login('ann'),
   'an explicit save': (_, { session }) => promisify(session.save).call(session),
+  'a write after the headers': (session, { res }) => {
+    res!.write('<html>')
+    session().cart = 'tea'
+  },
 }
 
 for (const mount of ['middleware', 'drop-in'] as const) {
   test(`${mount}: at the limit, a request that has stored nothing succeeds without a cookie, and a write fails`, async t => {
     const group = await EMBEDDED[0]!.start(t, { sessions: { maxActiveSessions: 1 } })
     const [{ sessions }] = group.web
-    const site = new AccountSite(group, mount, { saveUninitialized: true })
+    const errors: string[] = []
+    const onError = ({ message }: Error): void => void errors.push(message)
+    const site = new AccountSite(group, mount, { saveUninitialized: true, onError })
     const send = (jar: Map<string, string>, handler: Handler) => group.settled(site.send(jar, handler, 0))
     const [first, probe] = [new Map<string, string>(), new Map<string, string>()]
     await send(first, session => (session().cart = 'tea'))
@@ -23,7 +30,8 @@ for (const mount of ['middleware', 'drop-in'] as const) {
     await send(probe, session => session().cart)
     t.deepEqual([[...probe.keys()], sessions.size, outcomesOf(sessions).unavailable['full']], [[], 1, 1])
     for (const [what, write] of Object.entries(WRITES))
-      await t.throwsAsync(send(new Map(), write), { message: /Status 503|no room/ }, what)
+      await t.throwsAsync(send(new Map(), write), { message: /Status|no room/ }, what)
+    t.deepEqual(errors, Array(Object.keys(WRITES).length).fill(NO_ROOM))
     t.is(await send(first, session => session().cart), 'tea')
   })
 }

@@ -173,6 +173,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   save(session: Session): Promise<SendReceipt | undefined> {
     const { gate } = this
     const isLast = this.stage !== 'open'
+    this.mustStore = true
     const saved = this.writes.runWhenFresh(session, () => {
       if (!this.cookies.isSuperseded(session)) return gate.logins.commit(session, { ...gate.send, storeEmpty: true })
       return gate.sessions.discard(session)
@@ -192,6 +193,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const names = keep === undefined || keep === true ? undefined : (listIn(keep) ?? [])
     const keepsId = options.keepId === true && names === undefined
     if (this.areHeadersSent && (!keepsId || session.key === undefined)) return this.#refuseNewId()
+    this.mustStore = true
     this.#endAfterSentId(session, principal)
     const former = principalIn(session)
     const inherits =
