@@ -13,7 +13,7 @@ import type { Session } from '../session/session.js'
 import { clusterTimeOf, type SessionEnvironment } from '../session/session-environment.js'
 import { invalidationWrites } from '../session/session-invalidation.js'
 import type { SessionManager } from '../session/session-manager.js'
-import { CHECK_LEAST_MS, CHECK_MAX_MS } from './enforcement.js'
+import { CHECK_LEAST_MS, CHECK_MAX_MS, isGone } from './enforcement.js'
 import { decodeLogin, isFull, type LoginPolicy, surplusOf } from './login-policy.js'
 import { checkValid, type LoginTerms, type LoginWriter, loginAttributes, nextClick } from './login-writer.js'
 import { distinct, type GroupLogin, loginsOf } from './session-summaries.js'
@@ -160,7 +160,11 @@ export class LoginLimits {
   }
 
   #joined(sessions: readonly SessionSummary[]): GroupLogin[] {
-    return loginsOf(distinct(sessions), key => this.#deps.records.signOnLogin(key))
+    const { records, store } = this.#deps
+    // The owners end the sessions of a sign-on a little later, as after the `regenerate` that precedes a login.
+    const isSignedOff = ({ signOn }: GroupLogin): boolean =>
+      signOn !== undefined && !store.has(signOn) && isGone(store, signOn)
+    return loginsOf(distinct(sessions), key => records.signOnLogin(key)).filter(login => !isSignedOff(login))
   }
 
   #again(principals: Iterable<string>): void {

@@ -200,6 +200,21 @@ acrossSetUps(test, SET_UPS, (test, setUp) => {
           t.deepEqual([await shop.site.usersOf(kept), await shop.site.usersOf(spare)], [[left], [undefined]])
         }
       })
+
+      test(`${title}: the sign-on that regenerate has ended does not count against the next login`, async t => {
+        const shop = await open(t, { maxSessions: 1, whenFull: 'refuse' })
+        const blog = blogOf(shop)
+        for (const user of ['ann', 'bob', 'carl']) {
+          const jar = (await shop.device(user))!
+          await blog.visit(jar, session => (session().theme = 'dark'))
+          await shop.site.visit(jar, async (session, req) => {
+            await session().regenerate()
+            await login(user)(session, req)
+          })
+          await shop.group.elapse(ENFORCED_MS)
+          t.deepEqual(await shop.site.usersOf(jar), [user])
+        }
+      })
     } else {
       test(`${title}: users.end and endAll with except concern single sessions, and so does a logout without a limit`, async t => {
         const shop = await open(t, { maxSessions: 1 })
