@@ -10,7 +10,7 @@ import { type Kind, type Server, Site, UNCOUNTED } from './site.js'
 
 const MIXED: readonly Kind[] = ['browser', 'browser', 'browser', 'api', 'api', 'cache', 'limiter']
 const SHED = 'guest read: status 503'
-/** While a server joins or shuts down, two members can briefly count one key. The manual allows a few such hits. */
+/** With long turns, a new server seems ready before it counts, so two members briefly count one key. The manual allows a few hits. */
 const UNCOUNTED_MAX = 5
 
 const SITES: Record<string, Application & { kinds?: readonly Kind[]; persists?: true; visitors?: number }> = {
