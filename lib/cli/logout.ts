@@ -20,11 +20,12 @@ const NO_PRINCIPALS = [
 
 const OTHER_NAME =
   'The application may know the user by an id, as Passport often does. `tribeline sessions` shows these'
-/** As many as `tribeline sessions` shows. A shorter text, such as a user's number, could be the beginning of a stranger's id. */
+/** `tribeline sessions` shows up to 8 characters. A shorter text, such as a user's number, could be the beginning of a stranger's id. */
 const ID_LENGTH_MIN = 8
 const BY_ID = 'To end one session by its id, run `tribeline logout --session ID`'
-const ID_FORM =
-  "Give the id without the cookie's `s%3A` and signature, and with the application's `prefix` if it has one"
+const AMBIGUOUS_ID = 'Several sessions begin with this id, so none was ended. Give the whole id'
+const UNKNOWN_ID =
+  "No session was found. Give the id without the cookie's `s%3A` and signature, and with the application's `prefix` if it has one"
 
 const UNCONFIRMED = 'Some members have not confirmed it. They will learn of it when they can be reached'
 const NEEDS_OLD_STORE = 'During a migration, members respond only when the old store has. Check that it is available'
@@ -67,14 +68,10 @@ async function endSession(call: Call<Values<typeof FLAGS>>, id = ''): Promise<Ex
     const { sessions, problems = [] } = await admin.sessions({ idPrefix: id, limit: 2 })
     const [found] = sessions
     const hasEnded = sessions.length === 1 && (await admin.endSession(found!.ref))
-    const text = hasEnded
-      ? `Ended the session ${printable(found!.id)}${found!.principal === undefined ? '' : ` of ${printable(found!.principal)}`}`
-      : sessions.length > 1
-        ? 'Several sessions begin with this id, so none was ended. Give the whole id'
-        : `No session was found. ${ID_FORM}`
+    const owner = found?.principal === undefined ? '' : ` of ${printable(found.principal)}`
     if (values.json === true) terminal.print(jsonOf({ sessions: hasEnded ? 1 : 0, problems }))
-    if (!hasEnded) terminal.warn(text)
-    else if (values.json !== true) terminal.print(text)
+    if (!hasEnded) terminal.warn(sessions.length > 1 ? AMBIGUOUS_ID : UNKNOWN_ID)
+    else if (values.json !== true) terminal.print(`Ended the session ${printable(found!.id)}${owner}`)
     for (const problem of problems) terminal.warn(printable(problem))
     return hasEnded ? ExitCode.done : ExitCode.failed
   })
