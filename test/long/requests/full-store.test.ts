@@ -1,9 +1,13 @@
 // With `saveUninitialized`, health checks begin sessions. They must not fail when the sessions have reached their limit.
+import { setImmediate } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import test from 'ava'
+import { createCluster } from '../../../lib/index.js'
 import { NO_ROOM } from '../../../lib/sessions/session/session-room.js'
 import { outcomesOf } from '../../../lib/web/http/requests/request-outcomes.js'
 import { AccountSite, type Handler } from '../../conformance/account-site.js'
+import { Browser, secret } from '../../conformance/adapter-suite.js'
+import { adapters } from '../../conformance/adapters.js'
 import { EMBEDDED } from '../../conformance/set-ups.js'
 
 const WRITES: Record<string, Handler> = {
@@ -11,7 +15,7 @@ const WRITES: Record<string, Handler> = {
   'a login': session => session().login('ann'),
   'an explicit save': (_, { session }) => promisify(session.save).call(session),
   'a write after the headers': (session, { res }) => {
-    res!.write('<html>')
+    res!.writeHead(200)
     session().cart = 'tea'
   },
 }
@@ -30,8 +34,29 @@ for (const mount of ['middleware', 'drop-in'] as const) {
     await send(probe, session => session().cart)
     t.deepEqual([[...probe.keys()], sessions.size, outcomesOf(sessions).unavailable['full']], [[], 1, 1])
     for (const [what, write] of Object.entries(WRITES))
-      await t.throwsAsync(send(new Map(), write), { message: /Status|no room/ }, what)
+      await t.throwsAsync(send(new Map(), write), { message: /Status 503|no room/ }, what)
     t.deepEqual(errors, Array(Object.keys(WRITES).length).fill(NO_ROOM))
     t.is(await send(first, session => session().cart), 'tea')
+  })
+}
+
+for (const adapter of adapters) {
+  test(`${adapter.name}: at the limit, a probe succeeds, and a stream that writes later gets status 503`, async t => {
+    const cluster = await createCluster({ mode: 'standalone', sessions: { maxActiveSessions: 1 } })
+    t.teardown(() => cluster.leave())
+    const options = { cluster, secret, saveUninitialized: true, onError() {} }
+    const port = await adapter.serve(t, options, ({ url, session }) => {
+      async function* page(): AsyncIterable<string> {
+        yield '<html>'
+        await setImmediate()
+        session.cart = 'tea'
+      }
+      return url === '/stream' ? page() : 'ok'
+    })
+    const visit = (path: string) => new Browser(port).get(path)
+    t.true((await visit('/')).set.length > 0)
+
+    const [probe, stream] = [await visit('/'), await visit('/stream')]
+    t.deepEqual([probe.status, probe.text, probe.set, stream.status], [200, 'ok', [], 503])
   })
 }

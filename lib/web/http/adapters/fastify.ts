@@ -89,6 +89,7 @@ export async function fastifySession(
   app.addHook('onSend', (request, reply, payload, next) => {
     const exchange = exchangeOf(request.raw)
     if (exchange === undefined) return next(null, payload)
+    exchange.isResponseComplete = !isStream(payload)
     const send = (cookies: readonly string[]): void => {
       if (!isStream(payload)) exchange.close()
       for (const cookie of cookies) reply.header('set-cookie', cookie)
