@@ -4,7 +4,7 @@ import type { Channel } from '../channel/channel.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { RpcChannel } from '../channel/rpc/rpc-channel.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
-import { entriesOf } from '../state/entries/entries.js'
+import { type Entries, entriesOf } from '../state/entries/entries.js'
 import type { SharedState } from '../state/shared-state.js'
 import type { ClusterLog } from './cluster-log.js'
 import { type FetchProgress, FetchWatch, FOLDER } from './fetch-watch.js'
@@ -71,6 +71,8 @@ export class MemberHandOver {
   #hasSuccessor = false
   /** As of the last attempt. */
   #missing: readonly Missing[] = []
+  /** For each map: whether the members that stay have what it contained at the first attempt. */
+  readonly #isHeld = new Map<string, () => boolean>()
 
   constructor(deps: HandOverDeps, signal: AbortSignal) {
     this.#deps = deps
@@ -133,6 +135,8 @@ export class MemberHandOver {
   async #attempt(timeoutMs: number): Promise<Reports> {
     const { channel, layer, shared, endsSessions, isLeaving } = this.#deps
     const parts = shared.replicated.map(entriesOf)
+    for (const { name, shared } of parts)
+      if (!this.#isHeld.has(name)) this.#isHeld.set(name, shared.handOver.heldSoFar())
     const servers = channel.hosts.filter(({ id, isSessionServer }) => isSessionServer !== true && !isLeaving(id))
     this.#hasSuccessor ||= servers.length > 0 && !servers.some(({ id }) => this.#isReady(id))
     // The first message of a successor's map can be slower than the news that it is ready.
@@ -149,15 +153,20 @@ export class MemberHandOver {
         isOnDisk,
         count: endsSessions ? 0 : Math.max(sessions.undelivered, layer.backend.lastCopies ?? 0),
       },
-      // Once a member that stays has a map, it lacks only the writes that are on their way, and those may never end.
       // The report of a map leaves out what is on the disk.
       ...parts.map((part, at) => ({
         part: part.name,
         isOnDisk: maps[at]!.undelivered === 0,
-        count: this.#staying.some(id => part.isCopiedBy(id)) ? 0 : part.size,
+        count: this.#lastCopiesOf(part, maps[at]!),
       })),
     ].filter(({ count }) => count > 0)
     return [sessions, ...maps]
+  }
+
+  /** Writes that were made during the handover do not count, because they may never end. */
+  #lastCopiesOf(part: Entries, { undelivered }: HandOverReport): number {
+    if (!this.#staying.some(id => part.isCopiedBy(id))) return part.size
+    return this.#isHeld.get(part.name)!() ? 0 : undelivered
   }
 
   /** Whether data depends on this copy to this member. */

@@ -69,6 +69,12 @@ export class HandOver {
     return { undelivered: isStored() === true ? 0 : this.#countUndelivered(target), behind: this.#behind() }
   }
 
+  /** Returns a function that tells whether the members that stay have all that is here now. */
+  heldSoFar(): () => boolean {
+    const target = this.#deps.table.seen.clone()
+    return () => this.#held().covers(target)
+  }
+
   /** Waits until all other members have this member's writes so far, including those of a `clear`. Never rejects. */
   async confirm(timeoutMs: number): Promise<{ readonly confirmedBy: MemberId[]; readonly behind: string[] }> {
     const { clock, table, peers, outbox, isClosed } = this.#deps

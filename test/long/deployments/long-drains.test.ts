@@ -4,6 +4,7 @@ import { Disk } from '../../../lib/backends/embedded/disk/disk.js'
 import { Partitions } from '../../../lib/backends/embedded/placement/partitions.js'
 import { TransferClient } from '../../../lib/replication/repair/transfer-client.js'
 import { Replica } from '../../../lib/replication/replica.js'
+import { SimCore } from '../../../lib/testing/sim-core.js'
 import { SEED } from '../../helpers/seed.js'
 import { running, settled, start } from '../../simulation/counters.js'
 import { type Holder, named, SmallContainers } from '../../simulation/small-containers.js'
@@ -117,6 +118,28 @@ test('writes to a map do not prolong a drain, although the members that stay kee
   write()
   await sim.run(3_000)
   t.true(secondsOf([await settled(sim, sim.node('a').drain(NOW), 60_000)]) <= 5)
+})
+
+test('a drain continues while a member that has a map fetches the writes that it has missed, and ends beside a timer', async t => {
+  const sim = await start(SEED)
+  const [a, b] = ['a', 'b'].map(name => sim.node(name).map('items'))
+  await sim.run(3_000)
+  sim.crash('c')
+  sim.pause('b')
+  await sim.run(14_000)
+  for (let key = 0; key < 1_000; key++) a!.set(String(key), 'x'.repeat(8_000))
+  await sim.run(1_000)
+  sim.member('b').runtime.process.core = new SimCore(sim.sim, 2)
+  sim.resume('b')
+  await sim.runUntil(() => b!.size > 0, { within: 60_000 })
+  const write = (): void => {
+    if (sim.node('a').state !== 'left') a!.set('0', sim.sim.now)
+    sim.sim.schedule(20, 'timer', '', write)
+  }
+  write()
+  const seconds = secondsOf([await settled(sim, sim.node('a').drain(NOW), 60_000)])
+  t.true(seconds > 10 && seconds < 30, `${seconds} s`)
+  t.is(b!.size, 1_000)
 })
 
 test.serial('the disk is written before the warning', async t => {
