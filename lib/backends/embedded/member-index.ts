@@ -31,7 +31,7 @@ const SCAN_TIMEOUT_MS = 3_000
 
 interface MemberIndexDeps {
   readonly clock: Clock
-  readonly channel: Pick<Channel, 'local' | 'hosts' | 'rpc'>
+  readonly channel: Pick<Channel, 'local' | 'hosts' | 'rpc' | 'isSilent'>
   readonly local: SessionIndex
   /** Whether other members may own sessions that this one does not. */
   isPartitioned(): boolean
@@ -77,9 +77,14 @@ export class MemberIndex implements SessionIndex {
     }
   }
 
-  async byPrincipal(names: readonly string[]): Promise<Page<SessionSummary[]>> {
+  atResponsive(names: readonly string[]): Promise<Page<SessionSummary[]>> {
+    return this.byPrincipal(names, true)
+  }
+
+  async byPrincipal(names: readonly string[], skipsSilent = false): Promise<Page<SessionSummary[]>> {
     const own = await this.#deps.local.byPrincipal(names)
-    const { items, isComplete } = await this.#requestAll({ kind: 'sessions', principals: names }, isSessionsResponse)
+    const request = { kind: 'sessions', principals: names } as const
+    const { items, isComplete } = await this.#requestAll(request, isSessionsResponse, skipsSilent)
     return {
       items: names.map((_, at) => distinct([own.items, ...items].flatMap(lists => lists[at] ?? []))),
       isComplete,
@@ -143,9 +148,14 @@ export class MemberIndex implements SessionIndex {
     return this.#deps.isPartitioned() ? this.#deps.channel.hosts.map(({ id }) => id) : []
   }
 
-  async #requestAll<R>(request: IndexRequest, isResponse: (value: unknown) => value is R): Promise<Page<R>> {
+  async #requestAll<R>(
+    request: IndexRequest,
+    isResponse: (value: unknown) => value is R,
+    skipsSilent = false,
+  ): Promise<Page<R>> {
     const others = this.#others()
-    const items = await this.#request(others, request, isResponse, TIMEOUT_MS)
+    const asked = others.filter(id => !skipsSilent || !this.#deps.channel.isSilent(id))
+    const items = await this.#request(asked, request, isResponse, TIMEOUT_MS)
     return { items, isComplete: items.length === others.length && this.#deps.isCovered() }
   }
 

@@ -73,6 +73,8 @@ export interface SessionIndex {
    * divided by the number of names.
    */
   byPrincipal(names: readonly string[]): Promise<Page<readonly SessionSummary[]>>
+  /** As {@link byPrincipal}, without asking the members that are known to be unresponsive. @internal */
+  atResponsive?(names: readonly string[]): Promise<Page<readonly SessionSummary[]>>
   /** Principals in the order of their names. The cursor is the last name of a page. */
   principals(query: PageQuery): Promise<Page<PrincipalCount>>
   /** Ends all sessions of a principal. `send.settled` gets the receipt, as for any other write. The caller ends what is returned. */

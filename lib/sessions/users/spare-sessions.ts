@@ -32,7 +32,7 @@ interface SpareSessionsDeps {
   readonly sessions: SessionManager
   readonly enforcement: Enforcement
   /** Undefined if this member has all sessions. */
-  readonly index?: Pick<SessionIndex, 'byPrincipal'>
+  readonly index?: Pick<SessionIndex, 'byPrincipal' | 'atResponsive'>
 }
 
 /** Ends the other sessions of a double click together with the one that the browser has kept, because they would count towards a limit. */
@@ -60,7 +60,8 @@ export class SpareSessions {
     }
     const running = this.#ending.get(principal)
     if (running !== undefined && running.key === view.key) return running.ended
-    const ended = index.byPrincipal([principal]).then(async ({ items: [all = []] }) => {
+    const found = index.atResponsive?.([principal]) ?? index.byPrincipal([principal])
+    const ended = found.then(async ({ items: [all = []] }) => {
       await this.#endAll(all, spares)
       if (this.#ending.get(principal)?.ended === ended) this.#ending.delete(principal)
     })

@@ -125,6 +125,21 @@ for (const mount of ['middleware', 'drop-in'] as const) {
   })
 }
 
+test('backup: with maxSessions, a logout does not wait for a member that is known to be silent', async t => {
+  const group = await EMBEDDED.find(({ name }) => name === 'backup')!.start(t, { users: { maxSessions: 100 } })
+  const site = new AccountSite(group, 'drop-in', OPTIONS)
+  const [a, , c] = group.web
+  const isAtC: Handler<boolean> = session => a.holders(session().id).includes(c.name)
+  let jar: Jar
+  do {
+    jar = await loggedIn(group, site, unnamed)
+    await group.settled(site.send(jar, byLogin, 0))
+  } while (await group.settled(site.send(jar, isAtC, 0)))
+  group.pause(c, 5_000)
+  await group.elapse(2_600)
+  t.true((await msOf(group, () => site.send(jar, session => session().logout(), 0))) < SHORT_MS)
+})
+
 test('store.clear waits only for its ping of all members', async t => {
   const group = await DELTA.start(t)
   const site = new AccountSite(group, 'drop-in', OPTIONS)
