@@ -4,6 +4,7 @@ import { promisify } from 'node:util'
 import test from 'ava'
 import { createCluster } from '../../../lib/index.js'
 import { NO_ROOM } from '../../../lib/sessions/session/session-room.js'
+import { fetchSession } from '../../../lib/web/http/fetch.js'
 import { outcomesOf } from '../../../lib/web/http/requests/request-outcomes.js'
 import { AccountSite, type Handler } from '../../conformance/account-site.js'
 import { Browser, secret } from '../../conformance/adapter-suite.js'
@@ -60,3 +61,14 @@ for (const adapter of adapters) {
     t.deepEqual([probe.status, probe.text, probe.set, stream.status], [200, 'ok', [], 503])
   })
 }
+
+test('fetch: at the limit, a stream with a known length gets status 503 too', async t => {
+  const cluster = await createCluster({ mode: 'standalone', sessions: { maxActiveSessions: 1 } })
+  t.teardown(() => cluster.leave())
+  cluster.sessions.create()
+  const withSession = fetchSession({ cluster, secret, saveUninitialized: true, onError() {} })
+  const statusOf = async (response: Response): Promise<number> =>
+    (await withSession(new Request('http://shop.test/'), () => response)).status
+  t.is(await statusOf(new Response(null, { status: 204 })), 204)
+  t.is(await statusOf(new Response(new ReadableStream(), { headers: { 'Content-Length': '2' } })), 503)
+})

@@ -128,7 +128,7 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
 
   /** {@link finish} for a response. Returns it with the cookies, or a refusal in its place. */
   async complete(response: Response): Promise<Response> {
-    this.isResponseComplete = isFixed(response) || response.body === null
+    this.isResponseComplete = isFixed(response) ? isPlainText(response) : response.body === null
     const cookies = await this.finish()
     const refusal = this.refusal(response.status)
     if (refusal !== undefined) return this.withCookies(responseOf(refusal, response), cookies)
