@@ -2,7 +2,7 @@ import { isOverdue } from '../../../lib/sessions/session/session-numbers.js'
 import type { Pace } from '../pace.js'
 import { type Checker, Violation } from '../world.js'
 
-/** For how long after its last access a session may be served, if its news is late once. `lib/docs/concepts/guarantees.md` has the reasons. */
+/** For how long after its last access a session may be served, if its news is late once. See `lib/docs/concepts/guarantees.md`. */
 export function servedAtMostMs(timeoutMs: number): number {
   return timeoutMs + Math.min(60_000, timeoutMs / 20) + Math.min(10_000, timeoutMs)
 }
