@@ -73,7 +73,7 @@ export function route(
       writes: written.length > 0 ? 'named' : 'none',
     })
     addCookies(res, args, cookieList(plan, { session, others: NONE, helpers }).slice(session === undefined ? 0 : 1))
-    holdOutput(res, gate.awaitOwners(plan.wait, written))
+    holdOutput(res, gate.awaitOwners(plan.wait, written, isDecisive ? undefined : visitOf(req).arrival?.id))
     let covered = written
     const afterLateWrite = (): Promise<void> | undefined => {
       const late = getVisit().written.filter(token => !covered.includes(token))
