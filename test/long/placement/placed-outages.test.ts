@@ -41,6 +41,26 @@ test('an owner that was cut off shows the others no session that ended meanwhile
   t.deepEqual(await answers(sim, 'web', users), ['absent'])
 })
 
+for (const [fault, answer] of [
+  ['crash', 'shown'],
+  ['pause', 'unavailable'],
+] as const) {
+  test(`after the ${fault} of the owner that should check the record of a returned one, the session is ${answer}`, async t => {
+    const sim = await startGroup('backup', ['a', 'b', 'web'])
+    const users = await logIn(sim, 'a')
+    sim.partition(['a', 'b'], ['web'])
+    await sim.runUntil(() => sim.node('web').members.length === 0, { within: 30_000 })
+    sim.heal()
+    await sim.runUntil(() => sim.node('web').members.length === 2, { within: 30_000 })
+    await sim.run(2_000)
+    sim.pause('b')
+    const beganMs = sim.sim.now
+    if (fault === 'crash') sim.sim.schedule(500, 'crash', 'b', () => sim.crash('b'))
+    t.deepEqual(await answers(sim, 'web', users), [answer])
+    t.true(sim.sim.now - beganMs < 1_500, `${sim.sim.now - beganMs} ms`)
+  })
+}
+
 test('a cookie from before a restart of all members gets a new session', async t => {
   const sim = await startGroup('backup', ['a', 'b'])
   const users = await logIn(sim, 'a')

@@ -184,9 +184,9 @@ class Load {
   #lost: readonly Dot[] = []
   #isOver = false
 
-  constructor(deps: LoadDeps) {
+  constructor(deps: LoadDeps, limit = new TimeLimit(deps.clock, WITHIN_MS)) {
     this.#deps = deps
-    this.#limit = new TimeLimit(deps.clock, WITHIN_MS)
+    this.#limit = limit
   }
 
   begin(): void {
@@ -266,15 +266,20 @@ class Load {
 
   /** Asks the other owners whether a record has ended: then they have seen its creation, and do not have it. */
   async #crossCheck(record: RecordSnapshot, from: MemberId): Promise<void> {
-    const { partitions, rpc, own, done } = this.#deps
+    const { clock, partitions, rpc, own, done } = this.#deps
     this.#isOver = true
-    this.#limit.cancel()
     const request = { ...this.#deps.request, key: record.key, seen: [creationDot(record.key)] }
     const to = partitions.owners(request.partition).flatMap(({ id }) => (id === from ? [] : [id]))
     // It rejects if this member has left the group.
     const result = await rpc.request(request, { to, timeoutMs: CROSS_CHECK_MS }).catch(() => undefined)
     const responses = [own(request), ...(result?.replies ?? []).map(({ value }) => value as LoadResponse | undefined)]
-    if (responses.some(response => response?.kind === 'gone')) done({ kind: 'gone' })
+    const hasEnded = responses.some(response => response?.kind === 'gone')
+    const reasons = result?.missing.map(({ reason }) => reason) ?? []
+    // An owner has just left, as in each rolling restart. The next attempt asks those that remain.
+    if (!hasEnded && reasons.length > 0 && !reasons.includes('timeout'))
+      return void clock.setTimer(AGAIN_MS, () => new Load(this.#deps, this.#limit).begin())
+    this.#limit.cancel()
+    if (hasEnded) done({ kind: 'gone' })
     else done(responses.length > to.length ? { kind: 'record', record, from } : { kind: 'busy' })
   }
 
