@@ -1,17 +1,22 @@
 // For some seconds after a join, a partition has one owner more than `backupCopies` asks for, and each of them serves requests.
+import { once } from 'node:events'
 import test from 'ava'
+import express from 'express'
+import expressSession from 'express-session'
 import type { Cluster } from '../../../lib/index.js'
-import { Browser } from '../../conformance/adapter-suite.js'
-import { mounts } from '../../conformance/mounts.js'
+import { routeCookie, TribelineStore } from '../../../lib/web/http/express.js'
+import { Browser, secret } from '../../conformance/adapter-suite.js'
+import { type Mount, mounts } from '../../conformance/mounts.js'
 import { EMBEDDED, type SimulatedGroup } from '../../conformance/set-ups.js'
+import { portWithoutTimeouts } from '../../helpers/http-client.js'
 
 const BACKUP = EMBEDDED.find(({ name }) => name === 'backup')!
 /** Less than the longest wait of a write. */
 const LAG_MS = 180
-/** Enough for a session in each partition that `a` leads. */
-const SESSIONS = 12
+/** The session libraries choose random ids, and one of them must fall into a partition that moves. */
+const SESSIONS = 60
 
-/** Starts a member that gets the messages of `a` late. `id`: one of these sessions that it owns, beside `a` and a third member. */
+/** Starts a member that gets the messages of `a` late. `id`: one of these sessions that it owns, beside two other members. */
 async function joinSlowly(group: SimulatedGroup, ids: string[]): Promise<{ slow: Cluster; id: string }> {
   const [a] = group.web
   const slow = await group.settled(group.join('d'))
@@ -32,7 +37,25 @@ test('a logout waits for the extra owner of a moving partition', async t => {
   t.is(slow.sessions.find(id), undefined)
 })
 
-for (const mount of mounts) {
+const writingLate: Pick<Mount, 'name' | 'serve'> = {
+  name: 'express-session, after the headers',
+  async serve(t, options) {
+    const cluster = options.cluster as Cluster
+    const store = new TribelineStore({ cluster, prefix: 'shop:' })
+    const sessions = expressSession({ secret, store, resave: false, saveUninitialized: false })
+    const app = express().use(routeCookie({ cluster, secret }), sessions, (req, res) => {
+      if ('cart' in req.session) res.flushHeaders()
+      Object.assign(req.session, { cart: Number(req.query['cart']) })
+      res.end()
+    })
+    const server = app.listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    t.teardown(() => server.close())
+    return portWithoutTimeouts(server)
+  },
+}
+
+for (const mount of [...mounts, writingLate]) {
   test(`${mount.name}: the write of a client that is no browser waits for the extra owner of a moving partition`, async t => {
     const group = await BACKUP.start(t)
     const [a] = group.web
