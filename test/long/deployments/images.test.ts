@@ -61,15 +61,22 @@ function eventsOf({ sessions, users }: Cluster): string[] {
   return events
 }
 
-/** Runs until the members have merged the same deltas and forgotten the removed records, and no session is just at its idle limit. */
-async function calm({ sim }: ImageSite, members: readonly Cluster[]): Promise<void> {
+/** Runs until the members have merged the same deltas and forgotten the removed records, and nothing is just at its idle limit. */
+async function calm({ sim, signOnIds }: ImageSite, members: readonly Cluster[]): Promise<void> {
   const progressOf = ({ sessions, replication: { replica } }: Cluster): string =>
     JSON.stringify([replica.digest(), [...sessions.ids()].filter(id => sessions.find(id)).sort()])
   const remembered = ({ replication }: Cluster): number =>
     replication.stats().expiredKept + replication.stats().tombstones
+  const signOnsOf = ({ users }: Cluster): string => JSON.stringify([...signOnIds].map(id => users.signedOn(id)))
+  const agreeOn = (state: (member: Cluster) => string): boolean => new Set(members.map(state)).size === 1
+  let agreedAtMs: number | undefined
   await sim.run(2_000)
-  for (const untilMs = sim.sim.now + 30_000; sim.sim.now < untilMs; await sim.run(50))
-    if (!members.some(remembered) && new Set(members.map(progressOf)).size === 1) return
+  for (const untilMs = sim.sim.now + 30_000; sim.sim.now < untilMs; await sim.run(50)) {
+    if (members.some(remembered) || !agreeOn(progressOf)) continue
+    agreedAtMs ??= sim.sim.now
+    // A sign-on that differs for longer than the idle times do is a fault, which the caller reports.
+    if (agreeOn(signOnsOf) || sim.sim.now > agreedAtMs + DELAY_MS) return
+  }
   throw new Error('The members do not agree')
 }
 
