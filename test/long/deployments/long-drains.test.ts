@@ -176,7 +176,8 @@ test('backup: owners keep their copies until the new members have started', asyn
 })
 
 // With seed 2, only duplicates of finished transfers arrive for more than 5 s.
-for (const seed of new Set([SEED, 2])) {
+// With seed 50105, both owners of a partition ask for promises before either knows that the other one leaves.
+for (const seed of new Set([SEED, 2, 50_105])) {
   test.serial(
     `backup: a started member takes last copies that otherwise only a starting one has, seed ${seed}`,
     async t => {

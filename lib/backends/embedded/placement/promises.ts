@@ -75,9 +75,10 @@ export class Promises {
     )
   }
 
-  /** A member that has come meanwhile may take the partition. Then this copy must stay until it has done so. */
+  /** Meanwhile a new member may have come that should take the partition, or another owner may have begun to leave. */
   #isStillPlanned(partition: number, owners: readonly MemberId[]): boolean {
     const { introductions } = this.#partitions
+    if (!this.#partitions.mayRelyOnPlan(partition)) return false
     return introductions.isComplete && this.#partitions.wanted(partition).join() === owners.join()
   }
 
