@@ -5,8 +5,6 @@ import type { CommitOptions } from './delta-manager-options.js'
 import type { IdHistory } from './ids/id-history.js'
 import type { Session } from './session.js'
 
-/** A member that was blocked for longer counts as stalled, and catches up before it serves. */
-const WAIT_MS = 1_000
 /** How many ends are remembered until their responses. */
 const ENDS_MAX = 10_000
 
@@ -44,7 +42,7 @@ export class Logouts {
   wait(id: string): Promise<void> | undefined {
     const end = this.#ends.peek(id)
     if (end === undefined) return undefined
-    end.wait ??= { done: this.#history.awaitOwners(id, { tokens: end.tokens, ack: end.ack, timeoutMs: WAIT_MS }) }
+    end.wait ??= { done: this.#history.awaitOwners(id, { tokens: end.tokens, ack: end.ack, isLogout: true }) }
     return end.wait.done
   }
 }

@@ -73,24 +73,18 @@ export function route(
       writes: written.length > 0 ? 'named' : 'none',
     })
     addCookies(res, args, cookieList(plan, { session, others: NONE, helpers }).slice(session === undefined ? 0 : 1))
-    holdOutput(res, gate.awaitOwners(plan.wait, written, keptId(req, isDecisive)))
+    holdOutput(res, gate.awaitOwners(plan.wait, written))
     let covered = written
     const afterLateWrite = (): Promise<void> | undefined => {
-      const visit = getVisit()
-      const late = visit.written.filter(token => !covered.includes(token))
+      const late = getVisit().written.filter(token => !covered.includes(token))
       covered = [...covered, ...late]
-      return late.length > 0 ? gate.awaitOwners('caches', late, keptId(req, visit.isDecisive)) : undefined
+      return late.length > 0 ? gate.awaitOwners('caches', late) : undefined
     }
     visitOf(req).afterLateWrite = afterLateWrite
     // A shared cache would send all visitors to this member.
     if (routes.length > 0)
       guardHeaders(res, args, { has: one => routes.includes(one), isRenewal: true, isOutdated: () => false })
   })
-}
-
-/** The id of the session that a request has written to, unless the request has begun or ended one. */
-function keptId(req: IncomingMessage, isDecisive: boolean): string | undefined {
-  return isDecisive ? undefined : visitOf(req).arrival?.id
 }
 
 /** The session library's cookie in a response. The application may have renamed it without telling `routeCookie`. */
