@@ -39,15 +39,17 @@ async function clientOfSlowOwner(t: ExecutionContext, group: SimulatedGroup, mou
   return { slow, id, client: clients.get(id)! }
 }
 
-test('a logout waits for the extra owner of a moving partition', async t => {
-  const group = await BACKUP.start(t)
-  const [a] = group.web
-  const ids = Array.from({ length: SESSIONS }, () => a.sessions.create().id)
-  const { slow, id } = await joinSlowly(group, ids)
-  t.truthy(slow.sessions.find(id))
-  await group.settled(a.sessions.find(id)!.invalidate())
-  t.is(slow.sessions.find(id), undefined)
-})
+for (const backupCopies of [0, 1]) {
+  test(`with ${backupCopies} backups, a logout waits for the extra owner of a moving partition`, async t => {
+    const group = await BACKUP.start(t, { sessions: { backupCopies } })
+    const [a] = group.web
+    const ids = Array.from({ length: SESSIONS }, () => a.sessions.create().id)
+    const { slow, id } = await joinSlowly(group, ids, backupCopies + 2)
+    t.truthy(slow.sessions.find(id))
+    await group.settled(a.sessions.find(id)!.invalidate())
+    t.is(slow.sessions.find(id), undefined)
+  })
+}
 
 for (const mount of mounts) {
   test(`${mount.name}: a logout waits for the extra owner of a moving partition, and another write does not`, async t => {
