@@ -7,6 +7,8 @@ const PARTS = 10
 const IDLE_MS = 10_000
 /** Nothing is idle right after a change. */
 const CALM_DOWN_MS = 5_000
+/** A start can wait for a dark host until this long after the others have missed it, even if another server has stopped since. */
+const DARK_MS = 2_000
 /** A shorter run checks only the guarantees, because its bounded lists are still filling up at its end. */
 export const GROWTH_LIVES_MIN = 1_000
 /**
@@ -23,7 +25,7 @@ export interface Figures {
   readonly idleBytesPerS: number
   /** The mean of all bytes that are sent while a server starts. */
   readonly joinBytes: number
-  /** The mean time until a server is ready, unless the last host to stop has gone dark. Such a start may wait for a timeout. */
+  /** The mean time until a server is ready, unless a host has just gone dark. Such a start may wait for a timeout. */
   readonly startMs: number
   /** The longest time of any start. */
   readonly slowestStartMs: number
@@ -46,7 +48,7 @@ export async function runLives(
       await fleet.sim.run(150)
     }
   }
-  let lastStop: 'drain' | 'kill' | 'dark' | undefined
+  let darkAtMs = -Infinity
   for (let life = 0; parts.length < PARTS && visitors.faults.length === 0; ) {
     const starts = { count: 0, bytes: 0, slowestMs: 0 }
     const plainStarts = { count: 0, ms: 0 }
@@ -56,7 +58,7 @@ export async function runLives(
       starts.count++
       starts.bytes += fleet.bytes - bytes
       starts.slowestMs = Math.max(starts.slowestMs, fleet.now - now)
-      if (lastStop === 'dark') return
+      if (now - darkAtMs < DARK_MS) return
       plainStarts.count++
       plainStarts.ms += fleet.now - now
     }
@@ -66,8 +68,9 @@ export async function runLives(
       if (isSuccessorFirst) await start(old.role)
       // Just before the stop, so that a kill meets writes that were only just confirmed.
       await visitors.round()
-      lastStop = fleet.random.pick(['drain', 'drain', 'kill', 'dark'] as const)
-      await fleet.stop(old, lastStop)
+      const how = fleet.random.pick(['drain', 'drain', 'kill', 'dark'] as const)
+      await fleet.stop(old, how)
+      if (how === 'dark') darkAtMs = fleet.now
       if (isSuccessorFirst) continue
       await visitors.round()
       await start(old.role)
