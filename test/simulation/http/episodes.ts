@@ -55,7 +55,7 @@ export const EPISODES: Readonly<Record<string, (stage: Stage) => Promise<void>>>
     const [name = '', ...others] = site.random.shuffle(site.names)
     site.log(`${name} is cut off`)
     site.group.partition([name], others)
-    ledger.cutOff = name
+    ledger.disconnected(name)
     ledger.onlyTrouble = { name, sinceMs: site.now + NOTICED_MS }
     await site.sleep(500, 15_000)
     ledger.onlyTrouble = undefined

@@ -45,6 +45,8 @@ export class Ledger {
   readonly #site: Site
   /** Old responses of the member that is cut off. They are allowed if it has a replica of the session. */
   #excusable: { readonly id: string; readonly fault: Fault }[] = []
+  /** The sessions of which that member had a replica when the cut began. Their partitions may have been moving. */
+  #replicatedAtCut = new Set<string>()
 
   constructor(site: Site) {
     this.#site = site
@@ -59,11 +61,18 @@ export class Ledger {
     else this.faults.push(fault)
   }
 
-  /** Call when a cut has healed. The sessions then have the same owners as before it. */
+  /** Call when a cut begins. */
+  disconnected(name: string): void {
+    const { cluster } = this.#site.group.node(name)
+    this.#replicatedAtCut = new Set(this.visits.map(({ id }) => id).filter(id => cluster.holders(id).includes(name)))
+    this.cutOff = name
+  }
+
+  /** Call when a cut has healed. The sessions then have their planned owners again. */
   reconnected(name: string): void {
     const { cluster } = this.#site.group.node(name)
     for (const { id, fault } of this.#excusable.splice(0))
-      if (!cluster.holders(id).includes(name)) this.faults.push(fault)
+      if (!this.#replicatedAtCut.has(id) && !cluster.holders(id).includes(name)) this.faults.push(fault)
     this.cutOff = undefined
   }
 
