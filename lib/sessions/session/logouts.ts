@@ -12,6 +12,7 @@ const ENDS_MAX = 10_000
 interface End {
   readonly tokens: readonly string[]
   readonly ack: CommitOptions['ack']
+  readonly copies: CommitOptions['copies']
   /** Set once it is known to be a logout. */
   wait?: { readonly done: Promise<void> | undefined }
 }
@@ -34,15 +35,16 @@ export class Logouts {
   }
 
   /** Call it after a write that is a logout, or may turn out to be one. */
-  note({ id, writeToken }: Session, ack: CommitOptions['ack']): void {
-    if (writeToken !== undefined) this.#ends.set(id, { tokens: [writeToken], ack })
+  note({ id, writeToken }: Session, { ack, copies }: Pick<CommitOptions, 'ack' | 'copies'>): void {
+    if (writeToken !== undefined) this.#ends.set(id, { tokens: [writeToken], ack, copies })
   }
 
   /** Waits for the write that was noted last for this id. Further calls share that wait. Never rejects. */
   wait(id: string): Promise<void> | undefined {
     const end = this.#ends.peek(id)
     if (end === undefined) return undefined
-    end.wait ??= { done: this.#history.awaitOwners(id, { tokens: end.tokens, ack: end.ack, isLogout: true }) }
+    const { tokens, ack, copies } = end
+    end.wait ??= { done: this.#history.awaitOwners(id, { tokens, ack, copies, isLogout: true }) }
     return end.wait.done
   }
 }

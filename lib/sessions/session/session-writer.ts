@@ -123,7 +123,7 @@ export class SessionWriter {
     const receipt = unstored === undefined ? end() : unstored.run(session.id, kind === 'logout', end)
     // Passport removes the user before it calls `regenerate`, and that write has waited already.
     const hasWaited = kind !== 'logout' && session.reserved(WHY) !== undefined
-    if (!hasWaited) logouts?.note(session, send.ack)
+    if (!hasWaited) logouts?.note(session, send)
     return kind === 'logout' ? asLogout(receipt, session, send, logouts, spares) : receipt
   }
 
@@ -187,7 +187,7 @@ export class SessionWriter {
     this.#stored(session, key, writes)
     this.#large.check(writes, delta.scope)
     const receipt = this.#sent(session, issued, send)
-    logouts?.note(session, send.ack)
+    logouts?.note(session, send)
     return asLogout(receipt, session, send, logouts, spares)
   }
 
