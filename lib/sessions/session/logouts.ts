@@ -3,6 +3,7 @@ import { upTo } from '../../base/collections/up-to.js'
 import { processWide } from '../../base/library-copies.js'
 import type { CommitOptions } from './delta-manager-options.js'
 import type { IdHistory } from './ids/id-history.js'
+import type { PendingReceipt } from './receipts.js'
 import type { Session } from './session.js'
 
 /** How many ends are remembered until their responses. */
@@ -13,6 +14,7 @@ interface End {
   readonly tokens: readonly string[]
   readonly ack: CommitOptions['ack']
   readonly copies: CommitOptions['copies']
+  readonly ackTimeoutMs: number
   /** Set once it is known to be a logout. */
   wait?: { readonly done: Promise<void> | undefined }
 }
@@ -35,16 +37,15 @@ export class Logouts {
   }
 
   /** Call it after a write that is a logout, or may turn out to be one. */
-  note({ id, writeToken }: Session, { ack, copies }: Pick<CommitOptions, 'ack' | 'copies'>): void {
-    if (writeToken !== undefined) this.#ends.set(id, { tokens: [writeToken], ack, copies })
+  note({ id, writeToken }: Session, { ack, copies, timeoutMs }: PendingReceipt<Session>): void {
+    if (writeToken !== undefined) this.#ends.set(id, { tokens: [writeToken], ack, copies, ackTimeoutMs: timeoutMs })
   }
 
   /** Waits for the write that was noted last for this id. Further calls share that wait. Never rejects. */
   wait(id: string): Promise<void> | undefined {
     const end = this.#ends.peek(id)
     if (end === undefined) return undefined
-    const { tokens, ack, copies } = end
-    end.wait ??= { done: this.#history.awaitOwners(id, { tokens, ack, copies, isLogout: true }) }
+    end.wait ??= { done: this.#history.awaitOwners(id, { ...end, isLogout: true }) }
     return end.wait.done
   }
 }

@@ -125,17 +125,19 @@ for (const mount of ['middleware', 'drop-in'] as const) {
   })
 }
 
-test('with two members and `copies: 0`, a logout waits for the other member', async t => {
-  const group = await DELTA.start(t, { sessions: { copies: 0 } })
-  const [a, b, c] = group.web
-  await group.settled(b.leave())
-  const session = a.sessions.create()
-  await group.elapse(100)
-  t.truthy(c.sessions.find(session.id))
-  group.delay(a, c, LAG_MS)
-  await group.settled(session.invalidate())
-  t.is(c.sessions.find(session.id), undefined)
-})
+for (const sessions of [{ copies: 0 }, { ackTimeoutMs: LAG_MS / 4 }]) {
+  test(`with two members and ${JSON.stringify(sessions)}, a logout waits for the other member`, async t => {
+    const group = await DELTA.start(t, { sessions })
+    const [a, b, c] = group.web
+    await group.settled(b.leave())
+    const session = a.sessions.create()
+    await group.elapse(100)
+    t.truthy(c.sessions.find(session.id))
+    group.delay(a, c, LAG_MS)
+    await group.settled(session.invalidate())
+    t.is(c.sessions.find(session.id), undefined)
+  })
+}
 
 test('backup: with maxSessions, a logout does not wait for a member that is known to be silent', async t => {
   const group = await EMBEDDED.find(({ name }) => name === 'backup')!.start(t, { users: { maxSessions: 100 } })
