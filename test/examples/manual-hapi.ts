@@ -1,8 +1,10 @@
 /** Runs the engine for catbox on two members, and kills them. */
 
 import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { ask } from '../deployments/visitors.js'
+import { until } from '../netns/host.js'
 import { RecipeProcess } from './manual-process.js'
 
 const BEFORE = `import { createCluster, readSecrets } from 'tribeline'
@@ -23,6 +25,13 @@ await server.start()
 process.send('listening')
 `
 
+/** A host waits at its start only for the hosts that its stored map names. It writes that list about a second after they meet. */
+async function untilFirstHostKnowsSecond(): Promise<void> {
+  const [id] = /\w{32}/.exec(readFileSync('hapi8081/tribeline-folder', 'utf8'))!
+  const args = ['-rqF', '--include=*.snapshot', id, 'hapi8080']
+  await until('the stored map names the other host', 60_000, async () => spawnSync('grep', args).status === 0)
+}
+
 export async function tryHapi(recipe: string): Promise<void> {
   writeFileSync('hapi.mjs', BEFORE + recipe + AFTER)
   const members: RecipeProcess[] = []
@@ -41,6 +50,7 @@ export async function tryHapi(recipe: string): Promise<void> {
     )
     const cookie = (await ask('http://localhost:8080/')).cookies[0]!.split(';')[0]
     assert.deepEqual([await get(1, '/', cookie), await get(0, '/set'), await get(1, '/get')], ['visit 2', 'set', 'Tea'])
+    await untilFirstHostKnowsSecond()
     await members[0]!.kill()
     assert.deepEqual([await get(1, '/', cookie), await get(1, '/get')], ['visit 3', 'Tea'])
     await members[1]!.kill()
