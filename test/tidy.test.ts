@@ -26,7 +26,6 @@ const FOLDERS = [
   'state/deploy',
   'state/table',
   'state/sync',
-  'state/legacy',
   'state/entries',
   'state/counting',
   'state',

@@ -1,6 +1,6 @@
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { buildOld } from '../../test/rolling/old-build.js'
-import { RELEASES } from '../../test/rolling/releases.js'
+import { LAST_RELEASE } from '../../test/rolling/releases.js'
 
 const ENTRY_POINTS = ['index', 'state/keyv', 'state/rate-limit', 'state/rate-limiter-flexible']
 
@@ -16,10 +16,7 @@ export async function loadBuild(dist: string = fileURLToPath(new URL('../..', im
   return Object.assign({}, ...modules)
 }
 
-/** Compiles and loads the earlier releases, by version. @throws {NoHistoryError} if their commits are missing */
+/** Compiles and loads the releases to compare with, by version. @throws {NoHistoryError} if a commit is missing */
 export async function loadReleases(): Promise<Map<string, Library>> {
-  const releases = new Map<string, Library>()
-  for (const version of ['0.8.0', '0.7.0', '0.6.0', '0.5.0', '0.4.0', '0.3.0'] as const)
-    releases.set(version, await loadBuild(await buildOld(RELEASES[version])))
-  return releases
+  return new Map([[LAST_RELEASE.version, await loadBuild(await buildOld(LAST_RELEASE.commit))]])
 }

@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava'
-import type { SessionManager } from '../../lib/sessions/session/session-manager.js'
+import type { DeltaManager } from '../../lib/sessions/session/delta-manager.js'
 import { type ManagerFixture, oneManager, twoManagers } from '../helpers/session-managers.js'
 import { Browser, counting, SID, secret, signed, type VisitHandler } from './adapter-suite.js'
 import { adapters } from './adapters.js'
@@ -34,7 +34,7 @@ function doors(count: number): {
   }
 }
 
-function attributesOf(sessions: SessionManager): Record<string, unknown> {
+function attributesOf(sessions: DeltaManager): Record<string, unknown> {
   const [session] = sessions
   return Object.fromEntries(session?.entries() ?? [])
 }

@@ -7,7 +7,7 @@ import session from 'express-session'
 import fastify, { type FastifyPluginCallback } from 'fastify'
 import Koa from 'koa'
 import type { Lazy } from '../../lib/base/collections/lazy.js'
-import type { SessionManager } from '../../lib/sessions/session/session-manager.js'
+import type { DeltaManager } from '../../lib/sessions/session/delta-manager.js'
 import * as onExpressApps from '../../lib/web/http/express.js'
 import * as onFastifyApps from '../../lib/web/http/fastify.js'
 import * as onKoaApps from '../../lib/web/http/koa.js'
@@ -38,7 +38,7 @@ export interface Library {
   readonly tellsWhoEnds: boolean
   serve(
     t: ExecutionContext,
-    cluster: Lazy<{ sessions: SessionManager }>,
+    cluster: Lazy<{ sessions: DeltaManager }>,
     handler: (url: string, bag: Bag, isStale: boolean, current: () => Bag) => Promise<'end' | undefined>,
     more?: object,
     storing?: Omit<StoreOptions, 'cluster' | 'sessions'>,

@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava'
-import type { SessionManager } from '../../lib/sessions/session/session-manager.js'
+import type { DeltaManager } from '../../lib/sessions/session/delta-manager.js'
 import { TribelineStore } from '../../lib/web/http/express.js'
 import { FastifySessionStore } from '../../lib/web/http/fastify.js'
 import { KoaSessionStore } from '../../lib/web/http/koa.js'
@@ -8,7 +8,7 @@ import { oneManager, twoManagers } from '../helpers/session-managers.js'
 import { Browser } from './adapter-suite.js'
 import { type Bag, libraries } from './session-libraries.js'
 
-function attributesOf(sessions: SessionManager): Record<string, unknown> {
+function attributesOf(sessions: DeltaManager): Record<string, unknown> {
   const [session] = sessions
   return Object.fromEntries(session?.entries() ?? [])
 }

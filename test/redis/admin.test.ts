@@ -55,7 +55,7 @@ test('without Redis, an administrator sees the copies, and that there may be mor
   t.deepEqual([sessions.length, more], [1, true])
   t.regex(String(problems), /^a cannot search Redis/)
   a.sessions.create({ attributes: [['cart', 2]] })
-  await until(() => a.stats().redis?.problem !== undefined)
+  await until(() => a.stats().database?.problem !== undefined)
   await t.throwsAsync(service.drain('a', { ifSafe: true }), { message: /changes that Redis has not stored/ })
 })
 

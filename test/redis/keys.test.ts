@@ -34,7 +34,7 @@ for (const [name, clientOf] of Object.entries(prefixed)) {
       t.is((await open(a, 'first'))?.get('n'), 1)
       t.is((await open(b, 'second'))?.get('n'), 2)
       t.is(await open(a, 'foreign'), undefined)
-      await until(() => [a, b].every(one => one.stats().redis?.pending === 0))
+      await until(() => [a, b].every(one => one.stats().database?.pending === 0))
       t.deepEqual((await admin.keys('*')).sort(), ['sess:foreign', 'tl:{cond}second', 'tl:{irst}first'])
     },
   )

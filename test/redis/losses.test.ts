@@ -29,10 +29,10 @@ test.serial('if Redis restarts without its data, the sessions end, and new ones 
   const session = a.sessions.create({ deferred: true })
   await a.sessions.commit(session.set('n', 1))
   await redis.stop()
-  await until(() => a.stats().redis?.problem !== undefined)
+  await until(() => a.stats().database?.problem !== undefined)
   const again = await RedisProcess.start(redis.port)
   t.teardown(() => again?.stop())
-  await until(() => a.stats().redis?.problem === undefined)
+  await until(() => a.stats().database?.problem === undefined)
   t.is(await open(a, session.id), undefined)
   t.like(await a.sessions.commit(a.sessions.create({ deferred: true }).set('n', 1)), { outcome: 'met' })
 })
@@ -56,7 +56,7 @@ test.serial('a forced logout needs as many copies as a write', async t => {
   const a = await member('a', { sessions: { copies: 2, ackTimeoutMs: 100 } })
   await a.users.login(a.sessions.create({ deferred: true }), 'ann')
   t.like(await a.users.endAll('ann'), { outcome: 'short', wanted: 2, applied: 1 })
-  t.is(a.stats().redis?.problem, 'only 0 of 1 replicas confirm writes in time')
+  t.is(a.stats().database?.problem, 'only 0 of 1 replicas confirm writes in time')
 })
 
 for (const setting of ['min-replicas-to-write', 'maxmemory']) {
@@ -70,9 +70,9 @@ for (const setting of ['min-replicas-to-write', 'maxmemory']) {
     t.like(await ended.invalidate(), { outcome: 'unknown' })
     await admin.config('SET', setting, '1')
     gate.open()
-    await until(() => /^(NOREPLICAS|OOM)/.test(a.stats().redis?.problem ?? ''))
+    await until(() => /^(NOREPLICAS|OOM)/.test(a.stats().database?.problem ?? ''))
     await admin.config('SET', setting, '0')
-    await until(() => a.stats().redis?.pending === 0)
+    await until(() => a.stats().database?.pending === 0)
     const b = await member('b')
     t.is((await open(b, changed.id))?.get('n'), 2)
     t.is(await open(b, ended.id), undefined)
@@ -83,7 +83,7 @@ test.serial('a slow link gets the changes that waited once', async t => {
   const { gate, member } = await redisGroup(t)
   const a = await member('a')
   gate.shut()
-  await until(() => a.stats().redis?.problem !== undefined)
+  await until(() => a.stats().database?.problem !== undefined)
   await Promise.all(
     Array.from({ length: 100 }, () =>
       a.sessions.commit(a.sessions.create({ deferred: true }).set('text', 'x'.repeat(50_000))),
@@ -91,7 +91,7 @@ test.serial('a slow link gets the changes that waited once', async t => {
   )
   gate.bytesPerMs = 2_000
   gate.open()
-  await until(() => a.stats().redis?.pending === 0)
+  await until(() => a.stats().database?.pending === 0)
   t.true(gate.bytes[0] < 6_500_000)
 })
 

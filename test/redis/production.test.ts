@@ -52,7 +52,7 @@ async function healed(
   isTracked = TRACKED.includes(redis.kind),
 ): Promise<void> {
   const isWell = async (member: Cluster): Promise<boolean> => {
-    const state = member.stats().redis!
+    const state = member.stats().database!
     if (state.problem !== undefined || state.isTracked !== isTracked) return false
     const { sessions, outcome } = await write(member)
     const keys = await Promise.all(sessions.map(({ id }) => redis.each('KEYS', `shop:tl:{*}${id}`)))
@@ -68,7 +68,7 @@ async function healed(
 
 async function reconnect({ redis, each }: World): Promise<void> {
   for (const gate of redis.gates) gate.shut()
-  await each(member => until(() => member.stats().redis?.problem !== undefined))
+  await each(member => until(() => member.stats().database?.problem !== undefined))
   for (const gate of redis.gates) gate.open()
 }
 
@@ -125,7 +125,7 @@ const EVENTS: readonly (readonly [
       each(async member => {
         const service = AdminService.of(member)
         t.regex((await service.report()).problems.join(), /has a problem with Redis/)
-        t.regex((await metricsText(service)).text, /^tribeline_redis_up\S* 0$/m)
+        t.regex((await metricsText(service)).text, /^tribeline_database_up\S* 0$/m)
         t.is(warnings.filter(text => text.includes('not available')).length, members.length)
       }),
   ],
@@ -137,7 +137,7 @@ const EVENTS: readonly (readonly [
       t.false((await world.redis.each('DBSIZE')).includes(0))
       await changesAreSeen(t, world, HEAL_MS)
       await world.each(async member =>
-        t.regex((await metricsText(AdminService.of(member))).text, /^tribeline_redis_up\S* 1$/m),
+        t.regex((await metricsText(AdminService.of(member))).text, /^tribeline_database_up\S* 1$/m),
       )
     },
   ],
@@ -222,7 +222,7 @@ const EVENTS: readonly (readonly [
       await world.redis.each('ACL', 'SETUSER', 'shop', '-@scripting')
       await world.each(async member => {
         await t.throwsAsync(write(member), { code: 'SESSION_UNAVAILABLE' })
-        t.regex(member.stats().redis?.problem ?? '', /^NOPERM/)
+        t.regex(member.stats().database?.problem ?? '', /^NOPERM/)
       })
       await world.redis.each('ACL', 'SETUSER', 'shop', ...RIGHTS)
       await reconnect(world)
@@ -283,7 +283,7 @@ const EVENTS: readonly (readonly [
   [
     'idle members close all connections, and their next writes find the new primary',
     async (t, { redis, runtime, each }) => {
-      await each(member => until(() => member.stats().redis?.pending === 0))
+      await each(member => until(() => member.stats().database?.pending === 0))
       runtime.jump(15_000)
       await until(() => redis.connections === 0)
       await each(async member => t.is((await write(member)).outcome, 'met'))

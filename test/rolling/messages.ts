@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import * as today from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 
-/** RPC and pub/sub between members of today and one of an earlier release. `ownsKeys`: that release takes part in `callOwner`. */
-export async function checkMessages(old: Pick<typeof today, 'createCluster'>, ownsKeys: boolean): Promise<void> {
+/** RPC and pub/sub between members of today and one of the last release. */
+export async function checkMessages(old: Pick<typeof today, 'createCluster'>): Promise<void> {
   const sim = new SimCluster({
     seed: 1,
     launch: ({ name, runtime }) => (name === 'old' ? old : today).createCluster({ name, runtime }),
@@ -31,7 +31,7 @@ export async function checkMessages(old: Pick<typeof today, 'createCluster'>, ow
   }
   const keys = Array.from({ length: 50 }, (_, key) => String(key))
   const owners = await settled(Promise.all(keys.map(key => rpcs[0]!.callOwner(key, 'name'))))
-  assert.deepEqual(new Set(owners), new Set(ownsKeys ? ['a', 'b', 'old'] : ['a', 'b']))
+  assert.deepEqual(new Set(owners), new Set(['a', 'b', 'old']))
 
   // Each member speaks when it has heard the one before it. A single wait of 250 ms would make them too slow.
   const heard = buses.map((): number[] => [])

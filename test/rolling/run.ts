@@ -9,23 +9,20 @@ import { LOAD } from '../helpers/demo-clients.js'
 import { EXAMPLE_CHECKS, type Front, QUICK_CHECKS, startFront } from './front.js'
 import { buildOld, NoHistoryError } from './old-build.js'
 import { PlacedGroup } from './placement.js'
-import { RELEASES } from './releases.js'
+import { LAST_RELEASE } from './releases.js'
 import { beginVisits, endVisits, held, type Visit } from './sessions.js'
 
-/** The last commit of the wire version that `test/golden/0.1` keeps. */
-const OLD_COMMIT = '5721073'
 const NODES = ['node1', 'node2', 'node3']
 const VISITS = 30
 const BACK_WITHIN_MS = 10_000
 
-const usage = `npm run rolling -- [--releases|--versions] [--encrypt|--secrets|--managers] [--balancer haproxy|demo] [--sessions N]
+const usage = `npm run rolling -- [--releases|--encrypt|--secrets|--managers] [--balancer haproxy|demo] [--sessions N]
   Restarts three servers one by one, by drain and a new process, under load. One line of JSON per run; status 1 if a client
   saw an error, or a session or an acknowledged write is missing anywhere.
-  --releases  from each release (${Object.keys(RELEASES).join(', ')}) to this build and back, with delta and with backup
-  --versions  from a build with the wire version of 0.1 to this one and back, one server at a time
-  --encrypt   from clear text to a secret and back; with --versions, the earlier release is the one without
+  --releases  from ${LAST_RELEASE.version} to this build and back, with delta and with backup
+  --encrypt   from clear text to a secret and back
   --secrets   from one secret to the next, which also signs the cookies
-  --managers  from all sessions on every server to two servers for each, and back; with --versions, the first release is old
+  --managers  from all sessions on every server to two servers for each, and back
   --placement each session lies on two of the servers (--nodes N, 3 to 16, default 8). Half of them are killed one after the
               other, all are restarted, and half are stopped. With --not-sticky, each request goes to another server
   --servers   three session servers hold all sessions. Each is killed, and then all servers in front of them at once
@@ -61,7 +58,7 @@ const [ONE, TWO] = ['the first of two secrets', 'the second of two secrets'] as 
 interface Roll {
   readonly to: string
   readonly ms: number
-  /** The reports of the drained nodes. Old builds send none. */
+  /** The reports of the drained nodes. */
   readonly drains: readonly DrainReport[]
 }
 
@@ -69,7 +66,6 @@ async function main(): Promise<boolean> {
   const { values } = parseArgs({
     options: {
       releases: { type: 'boolean', default: false },
-      versions: { type: 'boolean', default: false },
       encrypt: { type: 'boolean', default: false },
       secrets: { type: 'boolean', default: false },
       managers: { type: 'boolean', default: false },
@@ -88,18 +84,14 @@ async function main(): Promise<boolean> {
   const nodes = Number(values.nodes)
   if (!Number.isInteger(nodes) || nodes < 3 || nodes > 16) throw new Error(usage)
   if (values.placement || values.servers) return place(values.servers ? 0 : nodes, sessions, !values['not-sticky'])
-  if (values.encrypt && !values.versions) return roll([CLEAR, BOTH, ENCRYPTED, BOTH, CLEAR], sessions, balancer)
+  if (values.encrypt) return roll([CLEAR, BOTH, ENCRYPTED, BOTH, CLEAR], sessions, balancer)
   if (values.secrets) {
     return roll([withSecrets(ONE), withSecrets(ONE, TWO), withSecrets(TWO, ONE), withSecrets(TWO)], sessions, balancer)
   }
-  if (values.managers && !values.versions) return roll([DELTA, BACKUP, DELTA], sessions, balancer)
-  if (!values.versions && !values.releases) return roll([CURRENT, CURRENT], sessions, balancer, EXAMPLE_CHECKS)
+  if (values.managers) return roll([DELTA, BACKUP, DELTA], sessions, balancer)
+  if (!values.releases) return roll([CURRENT, CURRENT], sessions, balancer, EXAMPLE_CHECKS)
   try {
-    if (values.releases) return await rollReleases(sessions, balancer)
-    const old: Stage = { name: 'old', program: await serverOf(OLD_COMMIT) }
-    if (values.managers) return await roll([old, BACKUP, DELTA], sessions, balancer)
-    const stages = values.encrypt ? [old, BOTH, ENCRYPTED, BOTH, old] : [old, CURRENT, old]
-    return await roll(stages, sessions, balancer)
+    return await rollReleases(sessions, balancer)
   } catch (error) {
     if (!(error instanceof NoHistoryError)) throw error
     console.log(`SKIP ${error.message}`)
@@ -107,18 +99,10 @@ async function main(): Promise<boolean> {
   }
 }
 
-async function serverOf(commit: string): Promise<string> {
-  return `${await buildOld(commit)}/examples/demo/server.js`
-}
-
-/**
- * Upgrades from each release and rolls back to each, once with each manager.
- * One group passes through all of them (A, this, B, this, A), because starting processes takes most of the CPU time.
- */
+/** Upgrades from the last release and rolls back to it, once with each manager. */
 async function rollReleases(sessions: number, balancer: 'haproxy' | 'demo' | undefined): Promise<boolean> {
-  const releases: Stage[] = []
-  for (const [name, commit] of Object.entries(RELEASES)) releases.push({ name, program: await serverOf(commit) })
-  const builds = [...releases.flatMap(release => [release, CURRENT]), ...releases.slice(0, 1)]
+  const old = { name: LAST_RELEASE.version, program: `${await buildOld(LAST_RELEASE.commit)}/examples/demo/server.js` }
+  const builds: Stage[] = [old, CURRENT, old]
   let hasPassed = true
   for (const manager of [DELTA, BACKUP]) {
     const stages = builds.map(build => ({ ...manager, ...build, name: `${build.name}, ${manager.name}` }))
@@ -231,7 +215,6 @@ async function rollTo(stage: Stage, fleet: Fleet, { port, graceMs }: Front, amid
   for (const [index, name] of NODES.entries()) {
     fleet.drain(name, graceMs)
     await delay(graceMs)
-    // A current build leaves by itself after the drain. An old one waits for this command.
     await fleet.leave(name)
     await fleet.start(name, stage.program, stage.config)
     await servesAgain(port, name)

@@ -1,4 +1,4 @@
-// Maps, counters and presence in a simulated rolling upgrade from earlier releases, a rollback, and another upgrade, under traffic.
+// Maps, counters and presence in a simulated rolling upgrade from the last release, a rollback, and another upgrade, under traffic.
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
 import * as today from '../../lib/index.js'
@@ -9,7 +9,7 @@ import { SEED } from '../helpers/seed.js'
 import { checkCommands } from './commands.js'
 import { checkMessages } from './messages.js'
 import { buildOld, NoHistoryError } from './old-build.js'
-import { RELEASES } from './releases.js'
+import { LAST_RELEASE } from './releases.js'
 
 const SERVERS = ['a', 'b', 'c']
 const CLIENT = 'worker'
@@ -24,7 +24,6 @@ class Rollout {
   readonly sim: SimCluster<today.Cluster>
   readonly #libraries = new Map<string, Library>()
   readonly #random: SimRandom
-  readonly #hasPresence: boolean
   readonly #values = new Map<string, number>()
   readonly #hits = new Map<string, number>()
   readonly #blocked = new Set<string>()
@@ -33,9 +32,8 @@ class Rollout {
   readonly #faults: string[] = []
   #steps = 0
 
-  constructor(seed: number, hasPresence: boolean) {
+  constructor(seed: number) {
     this.#random = new SimRandom(`rollout ${seed}`)
-    this.#hasPresence = hasPresence
     this.sim = new SimCluster({
       seed,
       launch: async ({ name, runtime }) => {
@@ -47,12 +45,12 @@ class Rollout {
         }
         const mode = name === CLIENT ? 'client' : 'member'
         const node = await this.#libraries.get(name)!.createCluster({ name, runtime, mode })
-        // A map with a Keyv store numbers its deletes apart, which the earlier release must not notice.
+        // A map with a Keyv store numbers its deletes apart, which members without that store must not notice.
         if (this.#libraries.get(name) === today && this.#random.chance(0.7))
           new KeyvTribeline({ cluster: node, name: 'm' })
-        const presence = hasPresence ? node.presence('online') : undefined
-        presence?.track('lobby', name)
-        await Promise.all([node.map('m').ready, node.counters('hits').ready, presence?.ready])
+        const presence = node.presence('online')
+        presence.track('lobby', name)
+        await Promise.all([node.map('m').ready, node.counters('hits').ready, presence.ready])
         if (name !== CLIENT) this.#compare(node, 'when it is ready')
         return node
       },
@@ -91,16 +89,15 @@ class Rollout {
 
   async check(withClient: boolean): Promise<void> {
     await this.traffic(this.#random.pick([0, 500, 3_000]))
-    // A client of an earlier release can show a deleted key for 3 s after it has caught up.
-    await this.sim.run(withClient ? 6_000 : 3_000)
+    await this.sim.run(3_000)
     assert.deepEqual([...this.#busy], [], 'calls have not ended')
     const running = this.sim.members.filter(({ state }) => state === 'running')
     const names = running.map(({ name }) => name).filter(name => withClient || name !== CLIENT)
     for (const name of names) {
       const node = this.sim.node(name)
       this.#compare(node, 'at rest')
-      const listed = this.#hasPresence ? node.presence('online').list('lobby') : undefined
-      if (listed) assert.deepEqual(listed.map(({ value }) => value).sort(), names.toSorted(), `presence on ${name}`)
+      const listed = node.presence('online').list('lobby')
+      assert.deepEqual(listed.map(({ value }) => value).sort(), names.toSorted(), `presence on ${name}`)
     }
     assert.deepEqual(this.#faults, [])
   }
@@ -123,10 +120,7 @@ class Rollout {
     const kind = random.pick(['set', 'set', 'delete', 'hit', 'hit', 'exact', 'exact', 'reset', 'block'] as const)
     const group = kind === 'set' || kind === 'delete' ? 'key' : kind === 'block' ? 'block' : 'count'
     const key = `${group} ${random.uint32() % 200}`
-    // A client of an earlier release follows the members only loosely, so it does not remove anything.
-    const isRemoval = kind === 'delete' || kind === 'reset' || kind === 'block'
-    const isLoose = name === CLIENT && this.#libraries.get(name) !== today
-    if (this.#busy.has(key) || (kind === 'block' && !this.#hasPresence) || (isRemoval && isLoose)) return
+    if (this.#busy.has(key)) return
     const [map, counters] = [node.map<number>('m'), node.counters('hits')]
     let call: unknown
     if (kind === 'set') {
@@ -167,8 +161,8 @@ class Rollout {
 }
 
 /** Odd seeds have one server, which is replaced with a surge. Even ones have three, and every other one of those a client. */
-async function run(seed: number, old: Library, hasPresence: boolean): Promise<void> {
-  const rollout = new Rollout(seed, hasPresence)
+async function run(seed: number, old: Library): Promise<void> {
+  const rollout = new Rollout(seed)
   const withClient = seed % 4 === 0
   let names = seed % 2 === 1 ? ['a'] : [...SERVERS, ...(withClient ? [CLIENT] : [])]
   for (const name of names) await rollout.replace(name, name, old)
@@ -181,30 +175,22 @@ async function run(seed: number, old: Library, hasPresence: boolean): Promise<vo
       await rollout.check(withClient)
     }
     names = successors
-    // The first rollback finds the records gone, and the second one still there.
-    if (round > 0) continue
-    await rollout.traffic(15_000)
     await rollout.runCommand(old)
     await rollout.check(withClient)
-    await rollout.traffic(12_000)
   }
 }
 
 const { values } = parseArgs({
-  options: { seed: { type: 'string', default: String(SEED) }, seeds: { type: 'string', default: '4' } },
+  options: { seed: { type: 'string', default: String(SEED) }, seeds: { type: 'string', default: '12' } },
 })
 try {
-  for (const [release, commit] of Object.entries(RELEASES)) {
-    const old = (await import(`${await buildOld(commit)}/lib/index.js`)) as Library
-    for (let seed = Number(values.seed); seed < Number(values.seed) + Number(values.seeds); seed++) {
-      console.log(`${release}, seed ${seed}`)
-      // 0.2.0 has no presence, and only aligned windows.
-      await run(seed, old, release !== '0.2.0')
-    }
-    if (release === '0.2.0') continue
-    await checkMessages(old, release !== '0.3.0')
-    await checkCommands(old, release)
+  const old = (await import(`${await buildOld(LAST_RELEASE.commit)}/lib/index.js`)) as Library
+  for (let seed = Number(values.seed); seed < Number(values.seed) + Number(values.seeds); seed++) {
+    console.log(`seed ${seed}`)
+    await run(seed, old)
   }
+  await checkMessages(old)
+  await checkCommands(old)
 } catch (error) {
   if (!(error instanceof NoHistoryError)) throw error
   console.log(`SKIP ${error.message}`)

@@ -1,4 +1,4 @@
-import type { SessionManager } from '../../lib/index.js'
+import type { DeltaManager } from '../../lib/index.js'
 import type { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { servedAtMostMs } from './checkers/expiry-is-final.js'
 
@@ -10,7 +10,7 @@ const WATCHED = 25
 interface Deps<Node> {
   readonly group: SimCluster<Node>
   /** Undefined if the member serves no sessions. */
-  sessionsOf(node: Node): SessionManager | undefined
+  sessionsOf(node: Node): DeltaManager | undefined
   created?(): void
   fail(what: string): void
 }
@@ -21,7 +21,7 @@ export function watchAbandonedSessions<Node>({ group, sessionsOf, created, fail 
   const random = sim.random.fork('abandoned sessions')
   const visits: { readonly id: string; readonly atMs: number }[] = []
 
-  async function begin(sessions: SessionManager): Promise<void> {
+  async function begin(sessions: DeltaManager): Promise<void> {
     const session = sessions.create({ deferred: true, maxInactiveInterval: TIMEOUT_SECONDS }).set('cart', 1)
     created?.()
     await sessions.commit(session)

@@ -89,7 +89,7 @@ test('the writes of one turn share a message, and members of this release exchan
   const group = new StateGroup({ open: cluster => cluster.map('m') })
   const [a] = await group.inOrder('a', 'b', 'store')
   await group.run(2_000)
-  const { link, table } = entriesOf(a.map('m')).shared
+  const { link } = entriesOf(a.map('m')).shared
   const send = link.send.bind(link)
   let messages = 0
   link.send = (...all) => {
@@ -101,7 +101,6 @@ test('the writes of one turn share a message, and members of this release exchan
     Promise.all(['x', 'y', 'z'].map(key => a.map('m').setAcked(key, 1, { copies: 'all' }))),
   )
   t.deepEqual([messages, new Set(receipts).size, receipts[0]?.outcome], [1, 1, 'met'])
-  t.is(table.observer, undefined, 'no mirror is open')
 })
 
 test('a value of a megabyte passes the smallest limits of the channel', async t => {

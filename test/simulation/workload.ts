@@ -163,7 +163,7 @@ export class Workload {
     const random = this.#random
     const ack = random.pick(['none', 'none', 'received', 'applied', 'applied'] as const)
     // A new request notices a suspension first. A write that does not belongs to an earlier request, and counts as an earlier access.
-    if (world.suspends) node.replica.readClock()
+    if (world.suspends) void node.replica.fresh
     let write: IssuedWrite | undefined
     let early: SendReceipt | undefined
     const judge = (receipt: SendReceipt): void => {

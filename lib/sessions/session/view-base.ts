@@ -15,10 +15,6 @@ export class ViewBase {
     this.#loaded = loaded
   }
 
-  get loaded(): AttributeBytes {
-    return this.#loaded
-  }
-
   get(name: string): Uint8Array | undefined {
     return this.#written?.has(name) === true ? this.#written.get(name) : this.#loaded.get(name)
   }

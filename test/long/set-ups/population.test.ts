@@ -3,6 +3,7 @@ import test from 'ava'
 import { encodeText } from '../../../lib/channel/wire/text.js'
 import type { Cluster } from '../../../lib/index.js'
 import { digestOf, FORMER_ID } from '../../../lib/sessions/session/ids/history-table.js'
+import { PUBLIC_ID } from '../../../lib/sessions/session/session.js'
 import { TribelineStore } from '../../../lib/web/http/express.js'
 import { acrossSetUps } from '../../conformance/across-set-ups.js'
 import { EMBEDDED, type Group, PERSIST } from '../../conformance/set-ups.js'
@@ -174,7 +175,9 @@ test('population: a web server keeps nothing of the sessions that its cache has 
   const loaded: WeakRef<object>[] = []
   for (const id of await logInMany(group, 150)) {
     await group.settled(sessions.load?.(id))
-    loaded.push(new WeakRef(sessions.find(id)!.pendingDelta.loaded))
+    const bytesOfId = (): Uint8Array => sessions.find(id)!.pendingDelta.base(PUBLIC_ID)!
+    t.is(bytesOfId(), bytesOfId(), 'these bytes live as long as the loaded attributes')
+    loaded.push(new WeakRef(bytesOfId()))
   }
   await group.settled(undefined)
   collectGarbage()

@@ -3,7 +3,6 @@ import { AnonymousSessions } from '../../../lib/backends/embedded/limit/anonymou
 import type { Clock } from '../../../lib/base/runtime/runtime.js'
 import type { RecordChange } from '../../../lib/replication/model/record-store.js'
 import { digestOf } from '../../../lib/sessions/session/ids/history-table.js'
-import { signOffs } from '../../../lib/sessions/users/sign-offs.js'
 import { EMBEDDED } from '../../conformance/set-ups.js'
 import { SimFile } from '../../simulation/disk/sim-file.js'
 
@@ -68,7 +67,7 @@ test.serial('a single member ends few sign-ons in each turn', async t => {
   for (let n = 0; n < SESSIONS; n++) a.users.login(a.sessions.create(), `user${n}`, { signOn: true })
   const ends = workOn(group.clockOf(a))
   a.sessions.on('destroyed', ends.count)
-  await group.settled(signOffs.get(a.sessions)!())
+  await group.settled(a.users.signOff())
   t.is(ends.total, SESSIONS)
   t.true(ends.most <= 64, `${ends.most} in one turn`)
 })

@@ -1,13 +1,10 @@
 import { type Cluster, createCluster, type SessionsOptions } from '../../../lib/index.js'
-import {
-  createSimRuntime,
-  SimCore,
-  SimNetwork,
-  type SimProcess,
-  type SimRandom,
-  Simulator,
-} from '../../../lib/testing/index.js'
-import { retireHost } from '../../../lib/testing/sim-network.js'
+import { SimCore } from '../../../lib/testing/sim-core.js'
+import { retireHost, SimNetwork } from '../../../lib/testing/sim-network.js'
+import type { SimProcess } from '../../../lib/testing/sim-process.js'
+import type { SimRandom } from '../../../lib/testing/sim-random.js'
+import { createSimRuntime } from '../../../lib/testing/sim-runtime.js'
+import { Simulator } from '../../../lib/testing/simulator.js'
 
 /** The set-ups in which members come and go. */
 export const SET_UPS = ['delta', 'backup', 'session-servers'] as const

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events'
 import test from 'ava'
-import type { AdminHost } from '../../../lib/admin/admin-host.js'
+import type { AdminCluster } from '../../../lib/admin/admin-host.js'
 import { EventLog } from '../../../lib/admin/event-log.js'
 
 function host(): {
@@ -17,7 +17,7 @@ function host(): {
   const channel = { hosts: others, clusterTime: () => clock.ms }
   const rebalancer = new EventEmitter()
   const cluster = Object.assign(new EventEmitter(), { name: 'a', sessions, channel, rebalancer })
-  return { log: new EventLog(cluster as unknown as AdminHost), cluster, sessions, rebalancer, others, clock }
+  return { log: new EventLog(cluster as unknown as AdminCluster), cluster, sessions, rebalancer, others, clock }
 }
 
 test('all shortfalls within ten seconds become one event', t => {

@@ -4,10 +4,10 @@ import type { Timer } from '../../../lib/base/runtime/runtime.js'
 import type { Member } from '../../../lib/channel/membership/member.js'
 import type { SendReceipt, Topic, TopicListener } from '../../../lib/channel/topic.js'
 import { encodeValue } from '../../../lib/channel/wire/value-codec.js'
-import { Entries, type MapEnvironment } from '../../../lib/state/entries/entries.js'
+import { Entries } from '../../../lib/state/entries/entries.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
-import { MAP_RECORDS } from '../../../lib/state/legacy/record-forms.js'
 import { ReplicatedMap } from '../../../lib/state/replicated-map.js'
+import type { TableEnvironment } from '../../../lib/state/sync/shared-table.js'
 
 /** Topics of one group in one process. Messages arrive at once, and the test moves the time. */
 class Group {
@@ -16,7 +16,7 @@ class Group {
   #timers: { at: number; run: () => void }[] = []
   #cut = false
 
-  join(name: string): MapEnvironment {
+  join(name: string): TableEnvironment {
     const id = (this.members.length + 1).toString(16).repeat(32)
     const member: Member = { id, name, host: '127.0.0.1', port: 1 }
     const clock = {
@@ -219,7 +219,7 @@ test('an error in a listener does not reach the caller of set, and is emitted as
 
 test('an unreadable value from another member is reported and counted, reads skip it, and a write repairs it', t => {
   const group = new Group()
-  const source = new Entries(group.join('a'), {}, { owner: {}, form: MAP_RECORDS })
+  const source = new Entries(group.join('a'), {}, { owner: {} })
   group.advance(1_300)
   const map = new ReplicatedMap<unknown>(group.join('b'))
   group.advance(600)

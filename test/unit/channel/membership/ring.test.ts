@@ -8,7 +8,7 @@ const memberOf = (n: number): Member => ({ id: n.toString(16).padStart(32, '0'),
 
 function ringOf(local: Member, all: readonly Member[]): Ring {
   const ring = new Ring(local.id)
-  for (const member of all) if (member !== local) ring.add(member, 2)
+  for (const member of all) if (member !== local) ring.add(member)
   return ring
 }
 
@@ -27,21 +27,16 @@ test('each member is watched by the three that get its heartbeats, and all other
   )
 })
 
-test('the ring is on above 16 members, unless one of them has the first protocol', t => {
+test('the ring is on above 16 members', t => {
   const ring = ringOf(
     memberOf(99),
     Array.from({ length: 15 }, (_, n) => memberOf(n)),
   )
-  const states = [
-    () => {},
-    () => ring.add(memberOf(20), 2),
-    () => ring.add(memberOf(21), 1),
-    () => ring.remove(memberOf(21).id),
-  ].map(change => {
+  const states = [() => {}, () => ring.add(memberOf(20)), () => ring.remove(memberOf(20).id)].map(change => {
     change()
     return ring.isOn
   })
-  t.deepEqual(states, [false, true, false, true])
+  t.deepEqual(states, [false, true, false])
 })
 
 for (const [what, lateMs, slowdown] of [

@@ -97,17 +97,6 @@ test('a flood of new records evicts none that were there before', t => {
   t.is(table.peek(usedAgain.key), usedAgain)
 })
 
-test('with packsNew, a record is an object only from its second use on', t => {
-  const table = new RecordTable(20, undefined, true)
-  const one = record(1, Buffer.from('x'))
-  table.set(one.key, one)
-  table.pack()
-  t.is(table.unpacked, 0)
-  table.get(one.key)
-  table.pack()
-  t.is(table.unpacked, 1)
-})
-
 test('a table behaves like a map, whichever records are packed', t => {
   const step = fc.record({
     kind: fc.constantFrom('set', 'get', 'change', 'delete', 'tick'),

@@ -1,8 +1,8 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { AttributeScope, isAttribute } from '../../../../lib/sessions/session/attribute-scope.js'
+import type { DeltaManager } from '../../../../lib/sessions/session/delta-manager.js'
 import { noCounts } from '../../../../lib/sessions/session/session-counters.js'
-import type { SessionManager } from '../../../../lib/sessions/session/session-manager.js'
 import { oneManager, twoManagers } from '../../../helpers/session-managers.js'
 
 const shop = new AttributeScope({ application: 'shop', shared: ['user'] })
@@ -74,7 +74,7 @@ test('an application name that is not allowed is refused', t => {
   t.throws(() => oneManager({ shared: 'user' as never }), { code: 'INVALID_OPTION', message: /shared/ })
 })
 
-function see(sessions: SessionManager, id: string): Record<string, unknown> {
+function see(sessions: DeltaManager, id: string): Record<string, unknown> {
   return Object.fromEntries(sessions.find(id)?.entries() ?? [])
 }
 
