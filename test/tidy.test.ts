@@ -56,7 +56,7 @@ const LAST_FOLDERS = ['testing', 'cli']
 /** The only file that writes to the terminal. */
 const TERMINAL = 'lib/cli/terminal.ts'
 /** The folders of the channel may import the types of these files. */
-const SHARED_TYPES = ['channel/topic', 'channel/membership/member']
+const SHARED_TYPES = ['channel/topic', 'channel/group-view', 'channel/membership/member']
 const LINE_LENGTH_MAX = 140
 
 /** What protocol code must not name, and what it takes instead. */

@@ -5,13 +5,13 @@ import { compare } from './compare.js'
 import { type Comparison, describeResult, meanOf, reasonFor, worseResults } from './judge.js'
 import { INCIDENTS, PARTS, SCENARIOS, type Scenario, SHAPES, SIZES, titleOf } from './scenarios.js'
 
-/** This build beside earlier releases, in the simulator. */
+/** This build beside the last release, in the simulator. */
 export const releases: Bench = {
   name: 'releases',
-  title: 'This build beside earlier releases',
+  title: 'This build beside the last release',
   describe:
     'Simulated scenarios cover each pair of part, group size, shape of load and incident. The last table lists each result that ' +
-    'is worse than in the better release: any more failures, or twice the cost. TEST_SEED chooses the seed.',
+    'is worse than in the release: any more failures, or twice the cost. TEST_SEED chooses the seed.',
   measures: [
     { key: 'failed', title: 'failed writes', unit: '', better: 'less' },
     { key: 'failedReads', title: 'failed reads', unit: '', better: 'less' },

@@ -5,10 +5,10 @@ import { holdingOf } from './holdings.js'
 import { isReady } from './member-readiness.js'
 import type { MemberStatus } from './requests.js'
 import { onlyCopyOf } from './shared-report.js'
-import { databaseOf } from './storage-problems.js'
 
 /** A drain with `ifSafe` has not begun, because it would lose sessions or a map, or the other members could not serve. */
 export class DrainRefusedError extends TribelineError {
+  /** @internal */
   constructor(message: string) {
     super('DRAIN_REFUSED', message, { retriable: true })
   }
@@ -30,7 +30,7 @@ export function checkDrain({ id, name }: Member, statuses: readonly MemberStatus
   const refuse = (why: string): never => {
     throw new DrainRefusedError(`Without ${name} the other members could not serve, because ${why}`)
   }
-  if (takesSessions(own) && own.isInGrid !== true) {
+  if (takesSessions(own) && !own.isInGrid) {
     const owners = new Set(serving.filter(takesSessions).map(status => status.name)).size
     const quorum = Math.max(...statuses.map(status => status.quorum?.size ?? 1))
     if (owners === 0) refuse('no other session server or member with sessions is ready')
@@ -41,12 +41,12 @@ export function checkDrain({ id, name }: Member, statuses: readonly MemberStatus
 }
 
 function serves(status: MemberStatus): boolean {
-  return isReady(status) && databaseOf(status)?.problem === undefined
+  return isReady(status) && status.database?.problem === undefined
 }
 
 /** Throws unless its sessions are on other members, its disk or in a database, and its maps on one of the `applications`. */
 function checkLoss(own: MemberStatus, others: readonly MemberStatus[], applications: readonly MemberStatus[]): void {
-  const database = databaseOf(own)
+  const { database } = own
   const { name, foreign, disk, isInGrid, silent, servers } = own
   if (database?.problem !== undefined && database.pending > 0) {
     throw new DrainRefusedError(
@@ -60,9 +60,9 @@ function checkLoss(own: MemberStatus, others: readonly MemberStatus[], applicati
   if (only !== undefined)
     throw new DrainRefusedError(`${name} would lose ${only}, because no other member has copied it`)
   const { sessions } = holdingOf(own)
-  if (isInGrid === true || sessions <= 0 || (disk !== undefined && disk.problem === undefined)) return
+  if (isInGrid || sessions <= 0 || (disk !== undefined && disk.problem === undefined)) return
   const isReached = (other: MemberStatus): boolean =>
-    !silent.includes(other.name) && servers?.includes(other.name) !== false
+    !silent.includes(other.name) && servers.includes(other.name) !== false
   const takers = others.filter(other => isReached(other) && takesSessions(other))
   const shared = foreign?.sessions ?? 0
   const areSharedKept =
@@ -73,7 +73,6 @@ function checkLoss(own: MemberStatus, others: readonly MemberStatus[], applicati
   throw new DrainRefusedError(`${name} would lose ${count}, because no other member is ready to take over`)
 }
 
-/** Older versions do not report their weight. */
-function takesSessions({ state, startupProblem, weight, placement }: MemberStatus): boolean {
-  return state === 'ready' && startupProblem === undefined && (weight ?? placement?.held ?? 1) > 0
+function takesSessions({ state, startupProblem, weight }: MemberStatus): boolean {
+  return state === 'ready' && startupProblem === undefined && (weight ?? 1) > 0
 }

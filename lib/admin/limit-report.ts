@@ -20,7 +20,7 @@ export interface LimitReport extends LimitStatus {
   readonly summary: string
 }
 
-/** Each limit once. Members of earlier releases report none. */
+/** Each limit once. */
 export function limitReportsOf(statuses: readonly MemberStatus[]): LimitReport[] {
   const fullest = new Map<string, LimitReport>()
   for (const report of statuses.flatMap(limitsOf)) {
@@ -43,7 +43,7 @@ export function nearlyFullOf(status: MemberStatus): string[] {
     )
 }
 
-function limitsOf({ name: member, limits = [] }: MemberStatus): LimitReport[] {
+function limitsOf({ name: member, limits }: MemberStatus): LimitReport[] {
   return limits.map(limit => {
     const { kind, name, used, max } = limit
     const text = kind === 'session-count' ? numberOf : bytesText

@@ -32,9 +32,9 @@ export function mergedSessions(pages: readonly MemberAnswer<'sessions'>[]): Merg
   return [...merged.values()].sort((a, b) => a.idleMs - b.idleMs)
 }
 
-/** The largest first. Members of earlier releases report no size. */
+/** The largest first. */
 export function largestOf(sessions: readonly MergedSession[]): MergedSession[] {
-  return sessions.filter(({ bytes }) => bytes !== undefined).sort((a, b) => (b.bytes ?? 0) - (a.bytes ?? 0))
+  return sessions.toSorted((a, b) => (b.bytes ?? 0) - (a.bytes ?? 0))
 }
 
 /** Each event once, the newest first. */

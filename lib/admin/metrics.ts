@@ -28,7 +28,7 @@ export interface MetricsText {
  * @throws {InvalidOptionError} for another scope
  */
 export async function metricsText(
-  service: Pick<AdminService, 'isMember' | 'ownReport' | 'report'>,
+  service: AdminService,
   { scope = service.isMember ? 'member' : 'cluster' }: MetricsOptions = {},
 ): Promise<MetricsText> {
   if (scope !== 'member' && scope !== 'cluster') throw new InvalidOptionError('scope', "'member' or 'cluster'", scope)

@@ -2,9 +2,10 @@ import { SessionUnavailableError } from '../base/errors.js'
 import type { Clock } from '../base/runtime/runtime.js'
 import { endOfTurn } from '../base/runtime/time-limit.js'
 import { decodeText } from '../channel/wire/text.js'
+import type { CompositeStore } from '../sessions/contract/composite-store.js'
 import type { SessionIndex } from '../sessions/contract/session-index.js'
 import { PUBLIC_ID } from '../sessions/session/session.js'
-import type { AdminCluster, AdminGrid, AdminStore } from './admin-host.js'
+import type { AdminCluster } from './admin-host.js'
 import { LIMIT_MAX } from './request-rules.js'
 import type { SessionQuery } from './requests.js'
 
@@ -19,6 +20,18 @@ const STEP_KEYS = 32
 /** The lowest rank comes first. */
 type Ranked = { readonly id: string; readonly rank: number }
 type RankOf = (key: string, searchMs: number) => number
+/** Finds sessions in a database, such as Redis. The database has all sessions. A member has only copies of the sessions it uses. */
+export interface AdminGrid {
+  /** Brings a session here, if it exists. */
+  look(id: string): Promise<void>
+  /** Ids of sessions that belong to the principal, if one is given, and begin with `idPrefix`. */
+  search(
+    principal: string | undefined,
+    idPrefix: string,
+    limit: number,
+  ): Promise<{ readonly ids: readonly string[]; readonly more: boolean }>
+}
+
 type Host = Pick<AdminCluster, 'sessions' | 'users'>
 
 /** The ids that a search has found. */
@@ -42,7 +55,7 @@ export function indexFinder(
   clock: Clock,
 ): AdminGrid {
   return {
-    look: async id => void (await sessions.peek?.(id)?.catch(() => {})),
+    look: async id => void (await sessions.peek(id)?.catch(() => {})),
     async search(principal, idPrefix) {
       if (principal === undefined) return await scanned(index, idPrefix, LIMIT_MAX, deadline(clock, SEARCH_MS))
       const {
@@ -60,7 +73,7 @@ export function indexFinder(
 }
 
 /** Searches in short steps, between which requests are served. */
-export function localFinder({ sessions, users }: Host, store: AdminStore, clock: Clock): LocalFinder {
+export function localFinder({ sessions, users }: Host, store: CompositeStore, clock: Clock): LocalFinder {
   async function scan(idPrefix: string, limit: number, rankOf: RankOf, isLate: () => boolean): Promise<Matches> {
     if (isLate()) return { ids: [], more: true, isCutShort: true }
     const startMs = clock.monotonic()
@@ -81,10 +94,9 @@ export function localFinder({ sessions, users }: Host, store: AdminStore, clock:
     }
     return matching(best, '', limit)
   }
-  const bySize: RankOf = key => -(store.bytesOf?.(key) ?? bytesOf(store.attributes?.(key)))
+  const bySize: RankOf = key => -(store.bytesOf(key) ?? bytesOf(store.attributes(key)))
   // Sessions grow older during the search.
-  const byAccess: RankOf = (key, searchMs) =>
-    (store.idleMs?.(key) ?? sessions.find(idOf(store, key) ?? '')?.idleMs ?? Number.POSITIVE_INFINITY) - searchMs
+  const byAccess: RankOf = (key, searchMs) => (store.idleMs(key) ?? Number.POSITIVE_INFINITY) - searchMs
   let last: Promise<unknown> = Promise.resolve()
   return async ({ principal, idPrefix = '', largest = false }, limit) => {
     if (principal !== undefined) {
@@ -110,7 +122,7 @@ export function bytesOf(attributes: ReadonlyMap<string, Uint8Array> | undefined)
 }
 
 /** The session id of a record. */
-export function idOf(store: AdminStore, key: string): string | undefined {
+export function idOf(store: CompositeStore, key: string): string | undefined {
   const bytes = store.attribute(key, PUBLIC_ID)
   return bytes === undefined ? undefined : decodeText(bytes)
 }

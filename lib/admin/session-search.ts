@@ -5,11 +5,15 @@ import { LRUCache } from 'lru-cache'
 import { upTo } from '../base/collections/up-to.js'
 import type { Clock } from '../base/runtime/runtime.js'
 import { TimeLimit } from '../base/runtime/time-limit.js'
+import type { CompositeStore } from '../sessions/contract/composite-store.js'
+import type { SessionBackend } from '../sessions/contract/session-backend.js'
+import type { Topology } from '../sessions/contract/topology.js'
 import type { Session } from '../sessions/session/session.js'
-import type { AdminCluster, AdminGrid, AdminStore } from './admin-host.js'
+import type { AdminCluster } from './admin-host.js'
 import { limitOf } from './request-rules.js'
 import type { FoundSession, SessionPage, SessionQuery } from './requests.js'
-import { bytesOf, idOf, type LocalFinder, localFinder, type Matches } from './session-finders.js'
+import type { AdminGrid } from './session-finders.js'
+import { bytesOf, idOf, indexFinder, type LocalFinder, localFinder, type Matches } from './session-finders.js'
 
 /** A database must respond in this time, so that the member can still respond to its caller. */
 const DATABASE_MS = 2_600
@@ -25,7 +29,7 @@ const REFS_MAX = 10_000
 /** A string in the text of `inspect`, with its name. The logins of other products can hold a password in clear text. */
 const PASSWORD = /((?:password|credentials)'?:\s+)(['"`])(?:\\.|(?!\2)[^\\])*\2/gi
 
-type Host = Pick<AdminCluster, 'name' | 'sessions' | 'users' | 'holders' | 'stats'>
+type Host = Pick<AdminCluster, 'name' | 'sessions' | 'users' | 'stats'>
 
 /** The idle time and the attributes are read at once, because a cache can evict the session. */
 interface Hit {
@@ -45,28 +49,23 @@ interface Found {
 export class SessionSearch {
   readonly #host: Host
   readonly #clock: Clock
-  readonly #store: AdminStore
+  readonly #store: CompositeStore
   readonly #local: LocalFinder
   readonly #grid: AdminGrid | undefined
   /** Ids of listed sessions by their `ref`. Only for a database, where the key of a session has its id in it. */
   readonly #refs = new LRUCache<string, string>(upTo(REFS_MAX))
   /** Keys of listed sessions by their `ref`, if their keys differ between members. */
   readonly #keys = new LRUCache<string, string>(upTo(REFS_MAX))
-  readonly #isForeign: (key: string) => boolean
+  readonly #topology: Topology
+  readonly #isForeign = (key: string): boolean => this.#topology.foreign?.has(key) === true
 
-  constructor(
-    host: Host,
-    store: AdminStore,
-    clock: Clock,
-    grid?: AdminGrid,
-    isForeign: (key: string) => boolean = () => false,
-  ) {
-    this.#isForeign = isForeign
+  constructor(host: Host, { store, index, topology }: SessionBackend, clock: Clock) {
     this.#host = host
     this.#clock = clock
     this.#store = store
+    this.#topology = topology
     this.#local = localFinder(host, store, clock)
-    this.#grid = grid
+    this.#grid = topology.kind === 'external' ? indexFinder(host, index, clock) : undefined
   }
 
   async find(query: SessionQuery): Promise<SessionPage> {
@@ -78,7 +77,7 @@ export class SessionSearch {
     const sorted = hits.toSorted((a, b) => (query.largest === true ? b.bytes - a.bytes : a.idleMs - b.idleMs))
     for (const hit of sorted.slice(0, limit)) {
       const described = describe(hit, this.#refOf(hit.session), query, this.#isForeign(hit.session.key ?? ''))
-      const names = this.#host.holders?.(hit.session.id) ?? []
+      const names = this.#topology.owners(hit.session.id)
       room -= Buffer.byteLength(JSON.stringify([described, names]))
       if (room < 0) break
       sessions.push(described)
@@ -144,7 +143,7 @@ export class SessionSearch {
 
   #hitsOf(session: Session | undefined): Hit[] {
     if (session === undefined) return []
-    const stored = this.#store.attributes?.(session.key ?? '')
+    const stored = this.#store.attributes(session.key ?? '')
     return [{ session, idleMs: session.idleMs, bytes: bytesOf(stored), stored }]
   }
 

@@ -24,7 +24,7 @@ export function sharedReportsOf(statuses: readonly MemberStatus[]): SharedReport
   const maps = (['map', 'counters'] as const).flatMap(kind =>
     rowsOf(
       kind,
-      grouped(statuses, ({ shared }) => shared?.maps.filter(map => map.kind === kind)),
+      grouped(statuses, ({ shared }) => shared.maps.filter(map => map.kind === kind)),
       copies => {
         const most = (figure: 'keys' | 'bytes' | 'evictions'): number => Math.max(...copies.map(copy => copy[figure]))
         // In a flood, several members evict the same key.
@@ -50,7 +50,7 @@ export function sharedReportsOf(statuses: readonly MemberStatus[]): SharedReport
   })
   const files = rowsOf(
     'file',
-    grouped(statuses, ({ shared }) => shared?.deploy?.files),
+    grouped(statuses, ({ shared }) => shared.deploy?.files),
     copies => {
       const versions = [...new Set(copies.map(({ version }) => version))].sort((a, b) => b - a)
       const on = (version: number): string => ` on ${namesOf(copies.filter(copy => copy.version === version))}`
@@ -64,7 +64,7 @@ export function sharedReportsOf(statuses: readonly MemberStatus[]): SharedReport
 export function realtimeReportsOf(statuses: readonly MemberStatus[]): RealtimeReport[] {
   const presence = rowsOf(
     'presence',
-    grouped(statuses, ({ shared }) => shared?.presence),
+    grouped(statuses, ({ shared }) => shared.presence),
     copies => {
       const entries = Math.max(...copies.map(copy => copy.entries))
       const refusals = copies.reduce((sum, copy) => sum + copy.refusals, 0)
@@ -83,7 +83,7 @@ export function realtimeReportsOf(statuses: readonly MemberStatus[]): RealtimeRe
   )
   const pubsubs = rowsOf(
     'pubsub',
-    grouped(statuses, ({ shared }) => shared?.pubsubs),
+    grouped(statuses, ({ shared }) => shared.pubsubs),
     all => {
       const sum = (figure: 'published' | 'gaps'): string => numberOf(all.reduce((total, one) => total + one[figure], 0))
       return `${sum('published')} published, ${sum('gaps')} ${sum('gaps') === '1' ? 'gap' : 'gaps'}`
@@ -96,10 +96,8 @@ export function realtimeReportsOf(statuses: readonly MemberStatus[]): RealtimeRe
 export function sharedProblemsOf(statuses: readonly MemberStatus[]): string[] {
   const asked = new Set(statuses.map(({ name }) => name))
   // A member that has not responded may lead.
-  const haveAllResponded = statuses.every(({ servers = [] }) => servers.every(name => asked.has(name)))
-  // So may one of an earlier release.
-  const isKnown = haveAllResponded && statuses.every(({ shared }) => shared !== undefined)
-  const leaderless = [...(isKnown ? candidatesOf(statuses) : [])].filter(
+  const haveAllResponded = statuses.every(({ servers }) => servers.every(name => asked.has(name)))
+  const leaderless = [...(haveAllResponded ? candidatesOf(statuses) : [])].filter(
     ([, all]) => !all.some(one => one.isLeader) && all.some(one => !one.isNew && one.member.state === 'ready'),
   )
   return [
@@ -107,16 +105,15 @@ export function sharedProblemsOf(statuses: readonly MemberStatus[]): string[] {
       ([name]) =>
         `Nobody leads ${name}, so its jobs do not run. Check that as many members as its quorum are running and connected`,
     ),
-    ...statuses.flatMap(({ name, shared }) => shared?.deploy?.problems.map(text => `On ${name}, ${text}`) ?? []),
+    ...statuses.flatMap(({ name, shared }) => shared.deploy?.problems.map(text => `On ${name}, ${text}`) ?? []),
   ]
 }
 
 /** Names a map or counters with keys that would end with this member, although other servers go on. */
 export function onlyCopyOf(own: MemberStatus, others: readonly MemberStatus[]): string | undefined {
-  // A member of an earlier release may have any map.
-  if (others.length === 0 || others.some(({ shared }) => shared === undefined)) return undefined
-  const copies = others.flatMap(({ shared }) => shared?.maps.filter(({ isReady }) => isReady) ?? [])
-  const only = own.shared?.maps.find(
+  if (others.length === 0) return undefined
+  const copies = others.flatMap(({ shared }) => shared.maps.filter(({ isReady }) => isReady))
+  const only = own.shared.maps.find(
     ({ kind, name, keys, isPersisted }) =>
       keys > 0 && isPersisted !== true && !copies.some(copy => copy.kind === kind && copy.name === name),
   )
@@ -126,7 +123,7 @@ export function onlyCopyOf(own: MemberStatus, others: readonly MemberStatus[]): 
 type OfMember<T> = T & { readonly member: MemberStatus }
 
 function candidatesOf(statuses: readonly MemberStatus[]) {
-  return grouped(statuses, ({ shared }) => shared?.leaders)
+  return grouped(statuses, ({ shared }) => shared.leaders)
 }
 
 function grouped<T extends { readonly name: string }>(
@@ -153,8 +150,7 @@ function rowsOf<T, Kind extends string>(
       kind,
       name,
       summary: summaryOf(parts),
-      // Members of earlier releases report no limits.
-      ...(limitOf && parts.some(({ member }) => member.limits !== undefined) && { limit: limitOf(parts) }),
+      ...(limitOf && { limit: limitOf(parts) }),
       members: parts.map(one => one.member.name).sort(),
     }))
 }

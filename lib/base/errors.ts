@@ -7,6 +7,7 @@ export class TribelineError extends Error {
   /** Whether the same call may succeed later without a change by the caller. */
   readonly retriable: boolean
 
+  /** @internal */
   constructor(code: string, message: string, options: { retriable?: boolean; cause?: unknown } = {}) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause })
     this.name = new.target.name
@@ -19,6 +20,7 @@ export class TribelineError extends Error {
 export class InvalidOptionError extends TribelineError {
   /** The option's full name, such as `membership.dropTime`. */
   readonly option: string
+  /** @internal */
   constructor(option: string, expected: string, got: unknown) {
     super('INVALID_OPTION', `Option ${option} must be ${expected}; got ${describe(got)}`)
     this.option = option
@@ -27,6 +29,7 @@ export class InvalidOptionError extends TribelineError {
 
 /** The object's state does not allow this call. Example: sending on a channel that was stopped. */
 export class InvalidStateError extends TribelineError {
+  /** @internal */
   constructor(expected: string, actual: string) {
     super('INVALID_STATE', `Expected ${expected}, but it is ${actual}`)
   }
@@ -34,6 +37,7 @@ export class InvalidStateError extends TribelineError {
 
 /** This member cannot listen: no port is free, or the address or multicast interface is not one of this host. */
 export class ListenError extends TribelineError {
+  /** @internal */
   constructor(what: string, cause?: unknown) {
     super('LISTEN_FAILED', what, { cause, retriable: true })
   }
@@ -41,6 +45,7 @@ export class ListenError extends TribelineError {
 
 /** A message or a value exceeds a size limit. Nothing was sent or changed. */
 export class MessageTooLargeError extends TribelineError {
+  /** @internal */
   constructor(what: string, size: number, limit: number, unit = 'bytes') {
     super('MESSAGE_TOO_LARGE', `${what} has ${size} ${unit}; the limit is ${limit}`)
   }
@@ -51,6 +56,7 @@ export class MessageTooLargeError extends TribelineError {
  * Bad messages from the network are counted and dropped instead.
  */
 export class ProtocolError extends TribelineError {
+  /** @internal */
   constructor(reason: string) {
     super('PROTOCOL', reason)
   }
@@ -58,6 +64,7 @@ export class ProtocolError extends TribelineError {
 
 /** The session was invalidated or has expired. */
 export class SessionInvalidError extends TribelineError {
+  /** @internal */
   constructor(id: string) {
     super('SESSION_INVALID', `Session ${id.slice(0, 6)}… is no longer valid`)
   }
@@ -67,6 +74,7 @@ export class SessionInvalidError extends TribelineError {
 export class SessionEndedError extends TribelineError {
   /** Why the session ended; see {@link SessionWhy}. */
   readonly why: string
+  /** @internal */
   constructor(why: string) {
     super('SESSION_ENDED', `The session has ended (${why})`)
     this.why = why
@@ -77,6 +85,7 @@ export class SessionEndedError extends TribelineError {
 export class LoginRefusedError extends TribelineError {
   /** The number of sessions that the principal may have. */
   readonly maxSessions: number
+  /** @internal */
   constructor(maxSessions: number) {
     const remedy = 'A session counts even if its browser has lost the cookie. To end the others, call users.endAll'
     super('LOGIN_REFUSED', `The principal already has the maximum number of sessions (${maxSessions}). ${remedy}`, {
@@ -88,6 +97,7 @@ export class LoginRefusedError extends TribelineError {
 
 /** The session was opened with `readOnly`, and the caller tried to change it. Nothing was changed. */
 export class SessionReadOnlyError extends TribelineError {
+  /** @internal */
   constructor(id: string) {
     super('SESSION_READ_ONLY', `Session ${id.slice(0, 6)}… is open for reading only`)
   }
@@ -103,8 +113,15 @@ export class SessionUnavailableError extends TribelineError {
   readonly statusCode: number = 503
   /** Express adds them to its response. */
   readonly headers: Readonly<Record<string, string>> = { 'Retry-After': '1' }
-  constructor(message = 'The servers that store the session have not responded in time, or have refused the change') {
+  /** `full`: there is no room for a new session. @internal */
+  readonly reason: 'full' | undefined
+  /** @internal */
+  constructor(
+    message = 'The servers that store the session have not responded in time, or have refused the change',
+    reason?: 'full',
+  ) {
     super('SESSION_UNAVAILABLE', message, { retriable: true })
+    this.reason = reason
   }
 }
 
@@ -112,6 +129,7 @@ export class SessionUnavailableError extends TribelineError {
 export class SessionValueError extends TribelineError {
   /** Name of the attribute. */
   readonly attribute: string
+  /** @internal */
   constructor(attribute: string, cause: unknown) {
     const why = cause instanceof Error ? cause.message : String(cause)
     super('SESSION_VALUE', `The session attribute ${JSON.stringify(attribute)} cannot be stored: ${why}`, { cause })
@@ -126,6 +144,7 @@ export class SessionValueError extends TribelineError {
 export class SessionOvertakenError extends TribelineError {
   /** The attributes that both sides changed. */
   readonly names: readonly string[]
+  /** @internal */
   constructor(id: string, names: readonly string[]) {
     super(
       'SESSION_OVERTAKEN',

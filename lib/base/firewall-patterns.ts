@@ -2,7 +2,7 @@
 const FIRST_CHARACTERS = /-(?=-)|0(?=x[\da-f]{3})/gi
 const FILLER = '!'
 
-/** Breaks up those patterns in a text that has no `!`. Releases up to 0.7.0 cannot read the result. */
+/** Breaks up those patterns in a text that has no `!`. */
 export function escapeSql(text: string): string {
   return text.replace(FIRST_CHARACTERS, `$&${FILLER}`)
 }

@@ -1,5 +1,4 @@
 import { InvalidOptionError } from './errors.js'
-import { warn } from './warnings.js'
 
 /** The rule for one option. */
 export interface OptionRule<T> {
@@ -59,7 +58,7 @@ export function flag(fallback: boolean): OptionRule<boolean> {
 }
 
 /** One of the given strings. */
-export function oneOf<const T extends string>(fallback: T, ...values: readonly T[]): OptionRule<T> {
+export function oneOf<T extends string>(fallback: T, ...values: readonly T[]): OptionRule<T> {
   return {
     expected: `one of ${values.map(value => `'${value}'`).join(', ')}`,
     fallback,
@@ -118,17 +117,15 @@ export function checkNames(given: unknown, known: readonly string[], path = ''):
   if (!isBlock(given)) {
     throw new InvalidOptionError(path.slice(0, -1) || 'options', 'an object', given)
   }
-  for (const name of Object.keys(given)) {
-    if (known.includes(name)) continue
-    // Without its value, which may be a secret.
-    throw new InvalidOptionError(path + name, `one of the known names (${known.join(', ')})`, name)
-  }
+  refuseUnknown(given, known, path)
 }
 
-/** For calls that must not throw for an unknown name, because earlier releases did not. Allocates nothing otherwise. */
-export function warnOfUnknown(given: object | undefined, known: readonly string[]): void {
+/** As {@link checkNames}, for the options of a call, which may be missing. Allocates nothing. */
+export function refuseUnknown(given: object | undefined, known: readonly string[], path = ''): void {
   for (const name in given) {
-    if (!known.includes(name)) warn('TRIBELINE_UNKNOWN_OPTION', `The option "${name}" is unknown, and has no effect`)
+    if (known.includes(name) || !Object.hasOwn(given, name)) continue
+    // Without its value, which may be a secret.
+    throw new InvalidOptionError(path + name, `one of the known names (${known.join(', ') || 'there is none'})`, name)
   }
 }
 

@@ -106,7 +106,6 @@ export const WARNINGS = {
   TRIBELINE_TOMCAT_VERSION: { everyMs: 600_000 },
   TRIBELINE_TWO_SESSIONS: { subjects: 1, isPerProcess: true },
   TRIBELINE_UNKNOWN_MEMBERS: { everyMs: 600_000 },
-  TRIBELINE_UNKNOWN_OPTION: { subjects: 100, isPerProcess: true },
   /** For each thing that a start waits for. */
   TRIBELINE_WAITING: { subjects: 10 },
   /** For each store. */

@@ -1,7 +1,7 @@
 // Generates `docs/api` from the doc comments: one page for each entry point, and for each subject of the main one.
 // An argument names another output folder.
 import { readFileSync, writeFileSync } from 'node:fs'
-import { Application, Converter, DeclarationReflection, ReferenceType, ReflectionKind } from 'typedoc'
+import { Application, Converter, DeclarationReflection, ReflectionKind } from 'typedoc'
 import { MarkdownTheme, ModuleRouter } from 'typedoc-plugin-markdown'
 
 /** A name that several entry points export is described on the first of their pages. */
@@ -65,8 +65,7 @@ ${names.map(name => `| [\`tribeline${subpathOf(name)}\`](${name}.md) | ${PAGES[n
 In the examples, \`cluster\` is the result of [createCluster](tribeline-cluster.md#function-createcluster), \`channel\` is a started
 [Channel](tribeline-channel.md#class-channel), and \`secret\` is a string from your configuration.
 
-Exports and members tagged \`@internal\` are left out: applications should not need them. \`npm run docs\` generates these
-pages from the doc comments, so edit those.
+Only what is listed here is public. \`npm run docs\` generates these pages from the doc comments, so edit those.
 `
 
 /** Anchors such as `method-channel-send`. The default ones are numbered, so they change whenever a name is added. */
@@ -87,7 +86,7 @@ class StableRouter extends ModuleRouter {
   }
 }
 
-/** Lists the exports at the top of each page, and leaves out the sections that only repeat a signature. */
+/** Lists the exports at the top of each page, and leaves out the sections and headings that only repeat a signature or a table's head. */
 class CompactTheme extends MarkdownTheme {
   getRenderContext(page) {
     const context = super.getRenderContext(page)
@@ -119,6 +118,7 @@ class CompactTheme extends MarkdownTheme {
     return super
       .render(page)
       .replace(/^(#+ (Get|Set|Call) Signature|\*\*\*)\n\n/gm, '')
+      .replace(/^#+ Properties\n\n(?=\| Property)/gm, '')
       .replace(/^#+ (Throws|Deprecated)\n\n/gm, '**$1:** ')
       .replace(/^#+ (Example|Extends|Extended by|Implements)$/gm, '**$1**')
       .replace(/^- `Emitter`/gm, '- `EventEmitter`')
@@ -154,19 +154,10 @@ function splitBySubject({ project }) {
   }
 }
 
-/** The interface `SessionManager` describes the methods of `cluster.sessions`, so the reference does not repeat them for its class. */
-function showSessionManager({ project }) {
-  const main = project.getChildByName('tribeline')
-  const manager = main.getChildByName('SessionManager')
-  for (const member of [...main.getChildByName('DeltaManager').children]) project.removeReflection(member)
-  const { getSignature } = main.getChildByName('Cluster.sessions')
-  getSignature.type = ReferenceType.createResolvedReference(manager.name, manager, project)
-}
-
-/** An accessor with a comment of its own would also show that of the property which it implements. */
-function dropInheritedComments(project) {
-  for (const accessor of project.getReflectionsByKind(ReflectionKind.Accessor)) {
-    if (accessor.implementationOf && accessor.getSignature?.comment) accessor.comment = undefined
+/** A member is described once, at the type that declares it. Those of types that are not exported stay. */
+function dropInherited({ project }) {
+  for (const member of project.getReflectionsByKind(ReflectionKind.SomeMember)) {
+    if (member.inheritedFrom?.reflection !== undefined) project.removeReflection(member)
   }
 }
 
@@ -203,7 +194,7 @@ const app = await Application.bootstrapWithPlugins({
   excludeExternals: true,
   excludeInternal: true,
   preservedTypeAnnotationTags: ['@throws'],
-  // test/long/package/package.test.ts checks that.
+  // Only the types of options, results and events are exported, and not those within them.
   validation: { notExported: false },
   sort: ['alphabetical'],
   groupOrder: ['Functions', 'Variables', 'Classes', 'Constructors', 'Properties', 'Accessors', '*', 'References'],
@@ -229,12 +220,11 @@ const app = await Application.bootstrapWithPlugins({
 app.renderer.defineTheme('compact', CompactTheme)
 app.renderer.defineRouter('stable', StableRouter)
 app.converter.on(Converter.EVENT_RESOLVE_BEGIN, nameModules)
-app.converter.on(Converter.EVENT_RESOLVE_BEGIN, showSessionManager)
 app.converter.on(Converter.EVENT_RESOLVE_BEGIN, splitBySubject)
 app.converter.on(Converter.EVENT_RESOLVE_END, linkComments)
+app.converter.on(Converter.EVENT_RESOLVE_END, dropInherited)
 
 const project = await app.convert()
-dropInheritedComments(project)
 app.validate(project)
 await app.generateOutputs(project)
 writeFileSync(`${out}/README.md`, INDEX)

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { InvalidOptionError } from '../base/errors.js'
-import { accepted, custom, flag, type OptionRule, oneOf, text, warnOfUnknown } from '../base/options.js'
+import { accepted, custom, flag, type OptionRule, oneOf, refuseUnknown, text } from '../base/options.js'
 import type { Member, MemberId } from './membership/member.js'
 import type { DeliveryOutcome, Topic, TopicSendOptions } from './topic.js'
 import type { MemberOutcome } from './transport/types.js'
@@ -54,7 +54,7 @@ export function allOf({ name, members }: Pick<Topic, 'name' | 'members'>): reado
 export function checkSend(payload: unknown, options: TopicSendOptions): void {
   if (!isBytes(payload))
     throw new InvalidOptionError('payload', 'a Uint8Array. Channel.send takes any value', typeof payload)
-  warnOfUnknown(options, NAMES)
+  refuseUnknown(options, NAMES)
   for (const [name, rule] of RULES) {
     const value = options[name as keyof TopicSendOptions]
     if (value !== undefined) accepted(rule, value, name)

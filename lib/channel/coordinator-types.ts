@@ -20,7 +20,7 @@ interface CoordinatorEvents {
   /** Called in each tick while some members are silent. */
   waited(): void
   /** This process has not just been paused, so a missing response is another member's delay. */
-  tickedOnTime?(): void
+  tickedOnTime(): void
   alone(report: AloneReport): void
 }
 

@@ -150,7 +150,7 @@ export class Introductions {
       table.dialled(endpoint, { kind: 'refused', self: result.reason === 'self' }, nowMs)
       return
     }
-    const { member, incarnation, clusterTime, clockSettled, known, protocol } = result.welcome
+    const { member, incarnation, clusterTime, clockSettled, known } = result.welcome
     const { id: localId } = this.#deps.local()
     if (member.id === localId || clocks.diverges(member, clusterTime, clockSettled, nowMs)) {
       table.dialled(endpoint, { kind: 'refused', self: member.id === localId }, nowMs)
@@ -159,7 +159,7 @@ export class Introductions {
     clocks.welcomed(result.welcome, sentMs, nowMs)
     // That member took this one for dead. A higher incarnation shows that it is back.
     if (known.some(({ member: { id }, absent }) => absent && id === localId)) this.incarnation++
-    if (!table.dialled(endpoint, { kind: 'welcome', member, incarnation, protocol }, nowMs)) return
+    if (!table.dialled(endpoint, { kind: 'welcome', member, incarnation }, nowMs)) return
     clocks.readOften(member, clockSettled, table.members.length)
     if (known.length > RING_ABOVE) this.#listedAtMs = nowMs
     for (const { member, absent } of known) {

@@ -6,6 +6,7 @@ import type { FaultyMember } from './topic.js'
 export class SendError extends TribelineError {
   /** Each member that did not acknowledge, with the reason. Empty if there was no other member. */
   readonly faultyMembers: readonly FaultyMember[]
+  /** @internal */
   constructor(faultyMembers: readonly FaultyMember[]) {
     const list = faultyMembers.map(f => `${f.member.name} (${f.reason})`).join(', ')
     super('SEND_FAILED', `Not acknowledged by ${list || 'any member'}`, { retriable: true })

@@ -10,7 +10,7 @@ export interface TransportPort {
   /** Starts to listen. Returns the address that others can dial, and this member's final name. */
   listen(): Promise<Endpoint & Pick<Member, 'name'>>
   /** See `AddressGuess.problem`. */
-  addressProblem?(): string | undefined
+  addressProblem(): string | undefined
   /** Dials and shakes hands; after a welcome the connection is kept as the member's control connection. */
   dial(endpoint: Endpoint, settled: (result: DialResult) => void): void
   /** Shakes hands once more, only for the members the other side knows. */

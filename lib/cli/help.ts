@@ -1,5 +1,6 @@
+import { wrapAnsi as wrap } from 'fast-wrap-ansi'
 import { type Command, ExitCode } from './command.js'
-import { type Terminal, widthOf, wrap } from './terminal.js'
+import type { Terminal } from './terminal.js'
 
 /** How users start the program. `--no` keeps npx from fetching a package of this name if ours is not installed. */
 export const PROGRAM = 'npx --no tribeline'
@@ -43,7 +44,7 @@ export function commandHelp(command: Command, terminal: Terminal): string {
   const heading = (text: string): string => terminal.style('bold', text)
   return [
     `Usage: ${[PROGRAM, name, ...operands].join(' ')} [options]`,
-    ...[`${summary}.`, ...about].flatMap(text => ['', ...wrap(text, columns)]),
+    ...[`${summary}.`, ...about].flatMap(text => ['', wrap(text, columns)]),
     '',
     heading('Options'),
     ...table([...options, ['--help', 'Shows this text']], terminal),
@@ -58,10 +59,10 @@ export function commandHelp(command: Command, terminal: Terminal): string {
 
 /** Lays rows out in two columns, and wraps the text of the second column. */
 function table(rows: readonly Row[], terminal: Terminal): string[] {
-  const width = Math.max(...rows.map(([left]) => widthOf(left)))
+  const width = Math.max(...rows.map(([left]) => left.length))
   const indent = GAP + ' '.repeat(width) + GAP
   return rows.flatMap(([left, right]) => {
-    const [first = '', ...rest] = wrap(right, columnsOf(terminal) - indent.length)
+    const [first = '', ...rest] = wrap(right, columnsOf(terminal) - indent.length).split('\n')
     return [`${GAP}${left.padEnd(width)}${GAP}${first}`, ...rest.map(line => indent + line)]
   })
 }

@@ -1,4 +1,4 @@
-import { Buffer, isUtf8 } from 'node:buffer'
+import { Buffer } from 'node:buffer'
 import { fileText } from '../base/runtime/file-text.js'
 import { type Surroundings, UsageError } from './command.js'
 import { keyIn } from './key-text.js'
@@ -16,10 +16,14 @@ const NOT_TEXT = 'The input must be text in UTF-8, or in UTF-16 with a byte orde
 export async function keysFromInput({ terminal, stop }: Surroundings): Promise<string[] | undefined> {
   const text = await Promise.race([textOf(terminal.input()), aborted(stop)])
   if (text === undefined) return undefined
-  const lines = text.split(/\r?\n/)
-  // The beginning of a key can be another key.
-  if (lines.pop() !== '') throw new UsageError('The last line of the input has no line break, so it may be cut off')
-  return [...new Set(lines.filter(line => line !== '').map(keyIn))]
+  return [
+    ...new Set(
+      text
+        .split('\n')
+        .filter(line => line !== '')
+        .map(keyIn),
+    ),
+  ]
 }
 
 async function textOf(input: AsyncIterable<Uint8Array>): Promise<string> {
@@ -30,9 +34,8 @@ async function textOf(input: AsyncIterable<Uint8Array>): Promise<string> {
     bytes += chunk.length
     if (bytes > INPUT_BYTES_MAX) throw new UsageError('The input exceeds 500 MB. Split it, or use "clear --match"')
   }
-  const all = Buffer.concat(chunks)
-  // In UTF-8, a script may write keys with control characters as they are. NUL is a sign of UTF-16 without a byte order mark.
-  const text = isUtf8(all) && !all.includes(0) ? new TextDecoder().decode(all) : fileText(all)
-  if (text === undefined) throw new UsageError(NOT_TEXT)
+  const text = fileText(Buffer.concat(chunks))
+  // UTF-16 without a byte order mark can be valid UTF-8, but has NUL characters then.
+  if (text === undefined || text.includes('\0')) throw new UsageError(NOT_TEXT)
   return text
 }

@@ -118,7 +118,7 @@ async function logOutUser(call: Call<Values<typeof FLAGS>>, user: string): Promi
         : `is logged out of ${countOf(sessions, 'session')}`
     call.terminal.print(call.values.json === true ? jsonOf({ sessions, confirmed }) : `${printable(user)} ${ended}`)
     if (sessions === 0 && !isInStep1) {
-      // One server responds for all. One of an older release does not know this field.
+      // One server responds for all.
       const [first] = await admin.ask(
         'sessions',
         { principal: user, checksPrincipals: true },

@@ -1,5 +1,5 @@
 import { bytesText, durationOf } from '../admin/figures.js'
-import type { MergedSession } from '../admin/index.js'
+import type { MergedSession } from '../admin/merged-responses.js'
 import { LIMIT_MAX, limitOf } from '../admin/request-rules.js'
 import { wholeNumberOf } from './arguments.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'

@@ -1,16 +1,13 @@
 import { countOf, durationOf, numberOf } from '../admin/figures.js'
-import type {
-  ClusterReport,
-  LimitReport,
-  MemberReport,
-  MemberStatus,
-  RealtimeReport,
-  SharedReport,
-} from '../admin/index.js'
+import type { ClusterReport } from '../admin/index.js'
+import type { LimitReport } from '../admin/limit-report.js'
+import type { MemberReport } from '../admin/report.js'
 import { ADDRESS_REMEDY } from '../admin/report.js'
+import type { MemberStatus } from '../admin/requests.js'
+import type { RealtimeReport, SharedReport } from '../admin/shared-report.js'
 import { sleep } from '../base/runtime/time-limit.js'
+import type { GroupView } from '../channel/group-view.js'
 import { addressText } from '../channel/membership/address-text.js'
-import type { Topic } from '../channel/topic.js'
 import { usageOf } from '../state/shared-status.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
@@ -47,7 +44,6 @@ export const status: Command = {
 async function showStatus(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   const { values, terminal, runtime, stop } = call
   const code = await connected(call, FLAGS, 'status', async ({ admin, channel }) => {
-    const discovery = channel.topic('~status', { receive() {} })
     const show = (report: ClusterReport): void => {
       if (values.json === true) terminal.print(jsonOf(report, values.watch === true ? 0 : 2))
       else if (values.watch === true) terminal.repaint(textOf(report, terminal))
@@ -55,7 +51,7 @@ async function showStatus(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
     }
     for (;;) {
       if (stop.aborted) return ExitCode.done
-      const report = withFailures(await admin.report(), discovery, channel.local.name)
+      const report = withFailures(await admin.report(), channel.group, channel.local.name)
       show(report)
       if (values.watch !== true) return report.problems.length === 0 ? ExitCode.done : ExitCode.failed
       await Promise.race([sleep(runtime.clock, WATCH_MS), aborted(stop)])
@@ -66,14 +62,16 @@ async function showStatus(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
 }
 
 /** A server with a wrong secret, group or address may be missing from the report of the others. */
-function withFailures(report: ClusterReport, discovery: Topic, own: string): ClusterReport {
-  const rejecting = (discovery.pollFailures?.() ?? [])
+function withFailures(report: ClusterReport, group: GroupView, own: string): ClusterReport {
+  const rejecting = group
+    .pollFailures()
     .filter(({ reason }) => reason === 'rejected')
     .map(
       ({ peer }) =>
         `${peer} is listed, but the handshake fails. Check its secret, tls, group and clock, and that the port belongs to a member`,
     )
-  const unreachable = (discovery.pollUnreachable?.() ?? [])
+  const unreachable = group
+    .pollUnreachable()
     .filter(peer => !peer.startsWith(`${own} `) && !report.problems.some(problem => problem.includes(peer)))
     .map(peer => `This command hears from ${peer}, but cannot connect to it. ${ADDRESS_REMEDY}`)
   return { ...report, problems: [...report.problems, ...rejecting, ...unreachable] }

@@ -1,4 +1,5 @@
-import { printable, type Terminal, widthOf } from './terminal.js'
+import widthOf from 'fast-string-width'
+import { printable, type Terminal } from './terminal.js'
 
 /** A column of a table. */
 export interface Column<Row> {

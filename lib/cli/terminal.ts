@@ -1,4 +1,4 @@
-import { stripVTControlCharacters, styleText } from 'node:util'
+import { styleText } from 'node:util'
 
 /** Colours and weights that commands use. */
 export type Style = 'bold' | 'dim' | 'red' | 'green'
@@ -32,8 +32,6 @@ const CLEAR_LINE = '\r\u001b[K'
 export const HIDDEN = '(?<![^\\p{ASCII}\\p{C}])[\\u200c\\u200d]|(?![\\u200c\\u200d])\\p{C}'
 const UNPRINTABLE = new RegExp(HIDDEN, 'gu')
 const ESCAPED_IN_JSON = new RegExp(`(?!\\n)(?:${HIDDEN}|[\\p{Zl}\\p{Zp}])`, 'gu')
-const WIDE = /[\p{sc=Han}\p{sc=Hangul}\p{Emoji_Presentation}\u3000-\u30ff\uff01-\uff60]/gu
-const WITHOUT_WIDTH = /[\p{Mn}\p{Me}\p{Cf}]/gu
 
 /** The output of this process. */
 export class StandardTerminal implements Terminal {
@@ -88,24 +86,6 @@ export class StandardTerminal implements Terminal {
     if (this.#hasProgress) process.stderr.write(CLEAR_LINE)
     this.#hasProgress = false
   }
-}
-
-/** Number of columns that a text takes. */
-export function widthOf(text: string): number {
-  return [...stripVTControlCharacters(text).replace(WITHOUT_WIDTH, '').replace(WIDE, '  ')].length
-}
-
-/** Breaks a text into lines between words. A word that is too long gets a line of its own. */
-export function wrap(text: string, columns: number): string[] {
-  const lines: string[] = []
-  let line = ''
-  for (const word of text.split(' ')) {
-    if (line !== '' && widthOf(line) + 1 + widthOf(word) > columns) {
-      lines.push(line)
-      line = word
-    } else line = line === '' ? word : `${line} ${word}`
-  }
-  return [...lines, line]
 }
 
 /** Much of what is shown comes from the network. It must not move the cursor, or hide other text. */

@@ -119,9 +119,9 @@ export interface ClusterOptions extends SecurityOptions {
    */
   readonly persist?: string | PersistOptions | undefined
   /** How members find each other, and how they notice that one has died. Default: multicast, as in Tomcat. */
-  readonly membership?: Partial<MembershipOptions>
+  readonly membership?: FromEnvironment<MembershipOptions, 'port' | 'members'>
   /** Where this member listens for the others. Default: the address that discovery leads to, or the first, and a free port from 4000 on. */
-  readonly receiver?: Partial<ReceiverOptions>
+  readonly receiver?: FromEnvironment<ReceiverOptions, 'port'>
   /** Connections to the other members. Default: one for each, with a queue of 8 MiB and 2 s at most. */
   readonly sender?: Partial<SenderOptions>
   /** What each message passes, in this order when it is sent. Default: `[dispatch(), tcpFailureDetector()]`. */
@@ -170,24 +170,9 @@ export interface ClusterOptions extends SecurityOptions {
   readonly runtime?: Runtime
 }
 
-/** {@link ClusterOptions} with values as files and the environment have them. */
-export interface ClusterOptionsInput extends Omit<ClusterOptions, 'secret' | 'membership' | 'receiver'> {
-  /** See {@link ClusterOptions.secret}. Bytes are read as a file of secrets. */
-  readonly secret?: ClusterOptions['secret'] | Uint8Array
-  /** See {@link ClusterOptions.membership}. */
-  readonly membership?: {
-    readonly [Name in keyof MembershipOptions]?:
-      | MembershipOptions[Name]
-      | (Name extends 'port' | 'members' ? string : never)
-      | undefined
-  }
-  /** See {@link ClusterOptions.receiver}. */
-  readonly receiver?: {
-    readonly [Name in keyof ReceiverOptions]?:
-      | ReceiverOptions[Name]
-      | (Name extends 'port' ? string : never)
-      | undefined
-  }
+/** The `Texts` among these options may also be strings, as the environment has them. */
+type FromEnvironment<Options, Texts> = {
+  readonly [Name in keyof Options]?: Options[Name] | (Name extends Texts ? string : never) | undefined
 }
 
 /** All options, checked and with defaults filled in. */
@@ -270,14 +255,14 @@ export function resolveClusterOptions(
     runtime: _runtime,
     ...rest
   } = options
-  const channel = resolve(CHANNEL_RULES, rest)
+  const channel = resolve(CHANNEL_RULES, rest as Partial<ChannelOptions>)
   const { membership } = channel
   if (membership.dropTime < 2 * membership.frequency) {
     const expected = `at least twice membership.frequency (${membership.frequency})`
     throw new InvalidOptionError('membership.dropTime', expected, membership.dropTime)
   }
   if (mode !== 'standalone' && membership.members.length + membership.dns.length === 0)
-    warnOfNoAddresses(options.membership ?? {})
+    warnOfNoAddresses((options.membership ?? {}) as Partial<MembershipOptions>)
   checkInterceptors(interceptors)
   const codec = given === 'json' ? JSON_CODEC : given
   if (codec !== undefined && (typeof codec?.encode !== 'function' || typeof codec.decode !== 'function')) {

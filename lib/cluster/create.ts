@@ -12,7 +12,6 @@ import { Cluster } from './cluster.js'
 import { ClusterLog } from './cluster-log.js'
 import {
   type ClusterOptions,
-  type ClusterOptionsInput,
   checkClusterOptions,
   type ResolvedClusterOptions,
   resolveClusterOptions,
@@ -53,21 +52,21 @@ interface Parts {
  * console.log(cluster.members.map(member => member.name))
  * ```
  */
-export async function createCluster(options: ClusterOptionsInput = {}): Promise<Cluster> {
+export async function createCluster(options: ClusterOptions = {}): Promise<Cluster> {
   return await withoutContext(join, options, {})
 }
 
 /** As {@link createCluster}, for `tribeline server`. */
-export function createSessionServer(options: ClusterOptionsInput): Promise<Cluster> {
+export function createSessionServer(options: ClusterOptions): Promise<Cluster> {
   return join({ ...options, mode: 'member' }, { isSessionServer: true })
 }
 
 /** As {@link createChannel}, for the other commands. */
-export function createCommandChannel(options: ClusterOptionsInput): Channel {
+export function createCommandChannel(options: ClusterOptions): Channel {
   return channelOf({ ...options, mode: 'member' }, { isGuest: true, isClient: true, isCommand: true }).channel
 }
 
-async function join(options: ClusterOptionsInput, role: Role): Promise<Cluster> {
+async function join(options: ClusterOptions, role: Role): Promise<Cluster> {
   const parts = channelOf(options, role)
   if ('persist' in options) warnOfFolder(parts.resolved)
   if (options.runtime !== undefined) return await start(parts)
@@ -136,16 +135,14 @@ function leaveBeforeExit(cluster: Cluster): void {
  * await channel.start()
  * ```
  */
-export function createChannel(options: Omit<ClusterOptionsInput, 'sessions' | 'replication'> = {}): Channel {
+export function createChannel(options: Omit<ClusterOptions, 'sessions' | 'replication'> = {}): Channel {
   const { runtime, channel, resolved } = channelOf(options, { isGuest: true })
   // Its listeners keep it alive.
   if (resolved.log !== undefined) new ClusterLog(runtime.clock, channel, resolved.channel.group, resolved.log)
   return channel
 }
 
-function channelOf(input: ClusterOptionsInput, role: Role): Parts {
-  // The rules of the options convert strings and bytes.
-  const options = input as ClusterOptions
+function channelOf(options: ClusterOptions, role: Role): Parts {
   checkClusterOptions(options)
   const mode = modeOf(options)
   const runtime = runtimeFor(mode, options.runtime)

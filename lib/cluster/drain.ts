@@ -90,10 +90,10 @@ interface DrainDeps {
   /** Ends the connections that would never end by themselves. */
   endConnections(): void
   /** See `RequestQueue.waitMs`. */
-  queueWaitMs?(): number
-  beforeLeave?(leftMs: number, signal: AbortSignal): Promise<void> | undefined
+  queueWaitMs(): number
+  beforeLeave(leftMs: number, signal: AbortSignal): Promise<void> | undefined
   /** Whether `beforeLeave` has a timeout of its own. */
-  hasOwnTime?(): boolean
+  hasOwnTime(): boolean
   drainRpcs(timeoutMs: number, signal: AbortSignal): Promise<void>
   handOver(timeoutMs: number, maxMs: number, signal: AbortSignal): Promise<readonly HandOverReport[]>
   leave(): Promise<void>
@@ -179,12 +179,12 @@ export async function drain(deps: DrainDeps, options: ResolvedDrainOptions): Pro
     const counts = await Promise.all(ends.map(end => end.close(options.requestTimeoutMs, AbortSignal.any([cut]))))
     connectionsCut = counts.reduce((sum, count) => sum + count, 0)
     // Queued requests may belong to a server that the caller has not named. Those that arrive later do not prolong the wait.
-    const areServed = (): boolean => cut.aborted || (deps.queueWaitMs?.() ?? 0) <= clock.monotonic() - beganMs
+    const areServed = (): boolean => cut.aborted || deps.queueWaitMs() <= clock.monotonic() - beganMs
     if (!areServed()) await pollUntil(clock, areServed, endMs - clock.monotonic())
     const leftMs = endMs - clock.monotonic()
-    if (!deps.left.aborted) await deps.beforeLeave?.(leftMs, cut)
+    if (!deps.left.aborted) await deps.beforeLeave(leftMs, cut)
     // Only now, because a member that still serves requests must hear of invalidations.
-    await deps.drainRpcs(Math.max(0, deps.hasOwnTime?.() === true ? leftMs : endMs - clock.monotonic()), cut)
+    await deps.drainRpcs(Math.max(0, deps.hasOwnTime() ? leftMs : endMs - clock.monotonic()), cut)
   })
   let reports: readonly HandOverReport[] = []
   const handOverMs = await timed(clock, async () => {

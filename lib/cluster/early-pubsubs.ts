@@ -1,6 +1,6 @@
 import { EagerStart } from '../base/eager-start.js'
 import { watchExit } from '../base/exit-watch.js'
-import { accepted, warnOfUnknown } from '../base/options.js'
+import { accepted, refuseUnknown } from '../base/options.js'
 import { warn } from '../base/warnings.js'
 import { NAME_RULE } from '../channel/application-topics.js'
 import type { Channel } from '../channel/channel.js'
@@ -25,7 +25,7 @@ export class EarlyPubSubs {
   }
 
   open(name: string, options: object | undefined, mayJoin: boolean): PubSub {
-    warnOfUnknown(options, [])
+    refuseUnknown(options, [])
     accepted(NAME_RULE, name, 'name')
     const known = this.#opened.find(one => one.name === name && !one.pubsub.isClosed)
     if (known !== undefined) return known.pubsub

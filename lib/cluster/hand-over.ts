@@ -4,7 +4,7 @@ import type { Channel } from '../channel/channel.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { RpcChannel } from '../channel/rpc/rpc-channel.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
-import { type Entries, entriesOf } from '../state/entries/entries.js'
+import type { Entries } from '../state/entries/entries.js'
 import type { SharedState } from '../state/shared-state.js'
 import type { ClusterLog } from './cluster-log.js'
 import { type FetchProgress, FetchWatch, FOLDER } from './fetch-watch.js'
@@ -59,7 +59,9 @@ export function fetchProgressOf(layer: SessionLayer, shared: SharedState): Fetch
   return [
     [FOLDER, firstWriteMs],
     [SESSIONS, replicated.scope.replica.transferProgress + (backend.transferProgress ?? 0)],
-    ...shared.replicated.map(entriesOf).map(({ name, shared }) => [name, shared.repair.progressAtMs] as const),
+    ...shared.replicated
+      .map(({ stored }) => stored)
+      .map(({ name, shared }) => [name, shared.repair.progressAtMs] as const),
   ]
 }
 
@@ -96,7 +98,7 @@ export class MemberHandOver {
             watch.leftMs((id, part) => this.#saves(id, part)),
           )
     let reports = await this.#attemptWithin(limit)
-    const hasHeard = (): boolean => this.#signal.aborted || watch.asked.every(id => channel.isSilent(id))
+    const hasHeard = (): boolean => this.#signal.aborted || watch.asked.every(id => channel.group.silent.has(id))
     if (this.#missing.length > 0) await pollUntil(clock, hasHeard, Math.min(RESPONSE_MS, limit.leftMs))
     let warned: Promise<void> | undefined
     for (let ms = moreMs(); ms > 0; ms = moreMs()) {
@@ -134,7 +136,7 @@ export class MemberHandOver {
 
   async #attempt(timeoutMs: number): Promise<Reports> {
     const { channel, layer, shared, endsSessions, isLeaving } = this.#deps
-    const parts = shared.replicated.map(entriesOf)
+    const parts = shared.replicated.map(({ stored }) => stored)
     for (const { name, shared } of parts)
       if (!this.#isHeld.has(name)) this.#isHeld.set(name, shared.handOver.heldSoFar())
     const servers = channel.hosts.filter(({ id, isSessionServer }) => isSessionServer !== true && !isLeaving(id))
@@ -185,7 +187,7 @@ export class MemberHandOver {
   async #warnOfDelay(): Promise<void> {
     const { runtime, layer, log } = this.#deps
     const left = this.#missing.map(({ part, count }) => `${part}: ${count}`).join(', ')
-    await inTime(runtime.clock, Promise.resolve(layer.storage?.stored?.()), STORE_MS)
+    await inTime(runtime.clock, Promise.resolve(layer.storage?.stored()), STORE_MS)
     const cause = `continues its graceful shutdown, because it waits for other members to fetch its last copies (${left})`
     log.warn('TRIBELINE_LONG_DRAIN', `${cause}. If it is killed first, raise ${KILL_TIMEOUTS}`)
   }

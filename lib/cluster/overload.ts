@@ -1,7 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { IncomingMessage } from 'node:http'
 import { processWide } from '../base/library-copies.js'
-import { memberLoads } from '../base/load/member-load.js'
 import { RequestQueue } from '../base/load/request-queue.js'
 import { StallCause } from '../base/load/stall-cause.js'
 import { NodeClock } from '../base/runtime/node-clock.js'
@@ -9,6 +8,7 @@ import type { Clock, Timer } from '../base/runtime/runtime.js'
 import { Scheduler } from '../base/runtime/scheduler.js'
 import { warn } from '../base/warnings.js'
 import { resolveReplicaOptions, sleepMsOf } from '../replication/model/options.js'
+import type { DeltaManager } from '../sessions/session/delta-manager.js'
 import type { ResolvedClusterOptions } from './cluster-options.js'
 
 /** While requests keep the process busy, messages of the other members get so much extra time. Late timers would show the load too late. */
@@ -60,9 +60,9 @@ function warnOfLongTurns(hasQueue: boolean): void {
   warn('TRIBELINE_OVERLOAD', `${cause}${BLOCKED}. ${hasQueue ? BYPASSED : NO_QUEUE}`)
 }
 
-/** Gives a cluster its request queue, and finds the cause of its stalls until the result is cancelled. */
+/** Gives a member its request queue, and finds the cause of its stalls until the result is cancelled. */
 export function watchOverload(
-  cluster: { readonly sessions: { readonly fresh: boolean } },
+  sessions: DeltaManager,
   clock: Clock,
   { mode, requestQueue, replication }: ResolvedClusterOptions,
 ): Timer | undefined {
@@ -70,9 +70,9 @@ export function watchOverload(
   if (mode !== undefined || !(clock instanceof NodeClock)) return undefined
   const options = resolveReplicaOptions(replication)
   const queue = requestQueue === false ? undefined : ofProcess.queue
-  const stalls = new StallCause(clock, options, () => cluster.sessions.fresh)
+  const stalls = new StallCause(clock, options, () => sessions.fresh)
   ofProcess.isRequired ||= requestQueue === true
-  for (const owner of [cluster, cluster.sessions]) memberLoads.set(owner, { queue, stalls })
+  sessions.memberLoad = { queue, stalls }
   const progress = (): void => void stalls.progress()
   const scheduler = Scheduler.of(clock)
   const arrive = (message: unknown): void => {

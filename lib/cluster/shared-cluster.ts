@@ -9,13 +9,7 @@ import type { PubSub } from '../channel/pubsub/pubsub.js'
 import { BeforeLeave } from './before-leave.js'
 import type { Cluster } from './cluster.js'
 import { explainClusterMembers } from './cluster-members.js'
-import {
-  type ClusterOptions,
-  type ClusterOptionsInput,
-  checkClusterOptions,
-  DEFAULT_GROUP,
-  DEFAULT_PORTS,
-} from './cluster-options.js'
+import { type ClusterOptions, checkClusterOptions, DEFAULT_GROUP, DEFAULT_PORTS } from './cluster-options.js'
 import { createCluster } from './create.js'
 import { type DrainOptions, type DrainReport, resolveDrainOptions } from './drain.js'
 import { drainOnSignal, type Slot, slots, stopSlot, watchSlot } from './drain-on-signal.js'
@@ -76,18 +70,18 @@ export interface SharedCluster {
  * ```
  */
 export function sharedCluster(
-  options: ClusterOptionsInput | (() => ClusterOptionsInput | PromiseLike<ClusterOptionsInput>) = {},
+  options: ClusterOptions | (() => ClusterOptions | PromiseLike<ClusterOptions>) = {},
 ): SharedCluster {
-  let found: Promise<[Slot<Cluster>, ClusterOptionsInput]> | undefined
+  let found: Promise<[Slot<Cluster>, ClusterOptions]> | undefined
   let joined: Promise<Cluster> | undefined
 
   const forget = (error: unknown): never => {
     found = joined = undefined
     throw error
   }
-  const find = async (): Promise<[Slot<Cluster>, ClusterOptionsInput]> => {
+  const find = async (): Promise<[Slot<Cluster>, ClusterOptions]> => {
     const input = await (typeof options === 'function' ? options() : options)
-    checkClusterOptions(input as ClusterOptions)
+    checkClusterOptions(input)
     const { group = DEFAULT_GROUP } = input
     const slot = slots.get(group) ?? {}
     slots.set(group, slot)
@@ -135,14 +129,14 @@ function mayBeOfMember(port: number): string | undefined {
     : undefined
 }
 
-function memberOf(slot: Slot<Cluster>, options: ClusterOptionsInput): Promise<Cluster> {
+function memberOf(slot: Slot<Cluster>, options: ClusterOptions): Promise<Cluster> {
   // A hash, because the options hold the secret.
   const optionsHash = createHash('sha256')
     .update(JSON.stringify(dataOf(options, 3)))
     .digest('hex')
   if (slot.member === undefined) {
     if (slot.isStopped) throw new SessionUnavailableError('This process is stopping, and does not join the group')
-    slot.member = { mode: modeOf(options as ClusterOptions), joined: createCluster(options), optionsHash }
+    slot.member = { mode: modeOf(options), joined: createCluster(options), optionsHash }
     slot.member.joined.then(
       cluster => watchSlot(slot, cluster),
       () => (slot.member = undefined),

@@ -27,10 +27,10 @@ export interface MemberStorage {
   /** Whether this process has the lock of a `persist` folder, and has found no records in it. @internal */
   readonly isNewFolder?: boolean
   /** As `RecordPersistence.stored`, for all scopes. @internal */
-  stored?(): Promise<boolean>
+  stored(): Promise<boolean>
   scope(name: string): RecordPersistence
   /** Warns if one of these scopes has records, because this member will not open them. Never rejects. */
-  reportUnused?(names: readonly string[]): Promise<void>
+  reportUnused(names: readonly string[]): Promise<void>
   /**
    * Persists the last changes, and stops. Never rejects. `isStoredByHolder`: asks the process that has a shared folder's lock.
    * `spentMs`: how long the member has been leaving.

@@ -17,7 +17,7 @@ const LEASE_MS = VOTE_MS - 500
 const JUMP_MS = 250
 const REQUEST = 1
 const RESIGN = 2
-/** Only asks for an acknowledgement, which earlier releases give too. */
+/** Only asks for an acknowledgement. */
 const PROBE = 3
 /** Its kind, the quorum, and the time of the sender. */
 const MESSAGE_BYTES = 11

@@ -3,7 +3,7 @@ import { ProtocolError } from '../base/errors.js'
 import { decodeValue } from '../channel/wire/value-codec.js'
 import { Counters } from './counters.js'
 import { windowsOf } from './counting/counts.js'
-import { type Entries, entriesOf } from './entries/entries.js'
+import type { Entries } from './entries/entries.js'
 import type { KeyNames } from './entries/key-names.js'
 import { presenceKeyIn } from './entries/member-entries.js'
 import { Presence } from './presence.js'
@@ -54,7 +54,7 @@ export function namedKeysOf(
   prefixes: readonly string[],
 ): NamedKeys {
   if (part instanceof Presence) return ofPresence(part)
-  const names = entriesOf(part).names.with(prefixes)
+  const names = part.stored.names.with(prefixes)
   if (part instanceof Counters) return ofCounters(part, names)
   // The only stores on a map are those of Keyv, and this member may have none.
   names.isKeyv ||= prefixes.length > 0
@@ -62,7 +62,7 @@ export function namedKeysOf(
 }
 
 function ofMap(map: ReplicatedMap<unknown>, names: KeyNames): NamedKeys {
-  const entries = entriesOf(map)
+  const entries = map.stored
   const { table } = entries
   const describe = (key: string): KeyFacts[] => {
     const row = entries.rowOf(key)
@@ -84,7 +84,7 @@ function ofMap(map: ReplicatedMap<unknown>, names: KeyNames): NamedKeys {
 }
 
 function ofCounters(counters: Counters, names: KeyNames): NamedKeys {
-  const entries = entriesOf(counters)
+  const entries = counters.stored
   const { table } = entries
   const describe = (key: string): KeyFacts[] =>
     windowsOf(table, key).map(({ window, count, endMs }) => ({
@@ -106,7 +106,7 @@ function ofCounters(counters: Counters, names: KeyNames): NamedKeys {
 }
 
 function ofPresence(presence: Presence<unknown>): NamedKeys {
-  const entries = entriesOf(presence)
+  const entries = presence.stored
   return {
     entries,
     names: entries.names,

@@ -9,6 +9,7 @@ import type { Member } from '../channel/membership/member.js'
 import { decodeText, encodeText } from '../channel/wire/text.js'
 import { decodeValue, encodeValue } from '../channel/wire/value-codec.js'
 import { checkAttribute } from '../replication/records/limits.js'
+import type { Entries } from './entries/entries.js'
 import { MemberEntries, type MemberEntriesDeps, type ShownEntry } from './entries/member-entries.js'
 
 /** About what an entry takes besides its key and value. */
@@ -60,6 +61,7 @@ export interface PresenceEvents<T> {
 export class PresenceFullError extends TribelineError {
   /** For web frameworks. */
   readonly status: number = 503
+  /** @internal */
   constructor(maxBytes: number) {
     const limit = `The presence entries of this member have reached their ${(maxBytes / 2 ** 20).toFixed(1)} MiB`
     super('PRESENCE_FULL', `${limit}. End unused entries, track smaller values, or raise the option maxBytes`, {
@@ -88,6 +90,8 @@ export interface PresenceQuota {
  */
 export class Presence<T> extends Emitter<PresenceEvents<T>> {
   readonly #guard: ListenerGuard<PresenceEvents<T>> = new ListenerGuard(this)
+  /** @internal */
+  readonly stored: Entries
   readonly #entries: MemberEntries
   readonly #quota: PresenceQuota
   readonly #deps: MemberEntriesDeps
@@ -101,7 +105,8 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
     super()
     this.#deps = deps
     this.#quota = quota
-    this.#entries = new MemberEntries(deps, this, (key, now, before) => this.#emitChange(key, now, before))
+    this.#entries = new MemberEntries(deps, (key, now, before) => this.#emitChange(key, now, before))
+    this.stored = this.#entries.stored
   }
 
   /** Resolves when this member has the entries of the others. `track` need not wait for it. */

@@ -2,30 +2,22 @@
 
 import type { Lazy } from '../base/collections/lazy.js'
 import { accepted, checkNames } from '../base/options.js'
-import type { Count, Counters, CountersOptions, CountOptions } from './counters.js'
+import type { Count, CountersOptions, CountOptions } from './counters.js'
 import { OF_LIMITER } from './counting/exact-hits.js'
 import { WINDOW } from './counting/windows.js'
-import { entriesOf } from './entries/entries.js'
+import type { CountersHost } from './store-counters.js'
 import { STORE_OPTIONS, StoreCounters, shortened } from './store-counters.js'
 
 /** Options of {@link RateLimitStore}. */
 export interface RateLimitStoreOptions extends CountersOptions {
-  /** The result of `createCluster`. */
-  readonly cluster: { counters(name: string, options?: CountersOptions): Counters }
+  /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Calls wait for its start. */
+  readonly cluster: Lazy<CountersHost>
   /** The name of the counters. Give each limiter its own. Default `rl:`. */
   readonly prefix?: string
   /** Whether one member counts each key, so that no burst passes the limit. Use it for passwords. Default false. */
   readonly exact?: boolean
   /** With `first-hit`, a client's window begins at its first hit, as with Redis. Default `aligned`: on the group's clock. */
   readonly window?: 'aligned' | 'first-hit' | undefined
-}
-
-/** {@link RateLimitStoreOptions}, with a cluster that may still be starting. */
-export interface LazyRateLimitOptions extends Omit<RateLimitStoreOptions, 'cluster'> {
-  /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Calls wait for its start. */
-  readonly cluster: Lazy<{
-    counters(name: string, options?: CountersOptions): Pick<Counters, 'ready' | 'add' | 'reset' | 'clear'>
-  }>
 }
 
 /** The hits of a client in the present window. */
@@ -52,11 +44,11 @@ export class RateLimitStore {
   #options: CountOptions & { readonly exact: boolean; readonly [OF_LIMITER]: true }
 
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
-  constructor(options: LazyRateLimitOptions) {
+  constructor(options: RateLimitStoreOptions) {
     checkNames(options, STORE_OPTIONS)
     const { prefix = 'rl:', exact = false, window } = options
     this.prefix = prefix
-    this.#counters = new StoreCounters(options as RateLimitStoreOptions, prefix)
+    this.#counters = new StoreCounters(options, prefix)
     this.#options = { windowMs: 60_000, exact, window, [OF_LIMITER]: true }
   }
 
@@ -74,9 +66,8 @@ export class RateLimitStore {
   async decrement(key: string): Promise<void> {
     try {
       const counters = await this.#counters.ready()
-      // The hit may belong to a window that is over. Our counters check that themselves, so that no later hit overtakes the refund.
-      if (entriesOf(counters) !== undefined || (await this.#add(key, 0)).count > 0)
-        await counters.add(shortened(key), -1, this.#options)
+      // The hit may belong to a window that is over. The counters check that, so that no later hit overtakes the refund.
+      await counters.add(shortened(key), -1, this.#options)
     } catch {
       // The next `increment` reports the cause, if it lasts.
     }

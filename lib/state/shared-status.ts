@@ -6,8 +6,7 @@ import type { EntriesStatus } from './entries/entries.js'
 export interface SharedStatus {
   readonly maps: readonly MapStatus[]
   readonly leaders: readonly LeaderStatus[]
-  /** Earlier releases do not report it. */
-  readonly pubsubs?: readonly (PubSubStats & { readonly name: string })[]
+  readonly pubsubs: readonly (PubSubStats & { readonly name: string })[]
   /** Missing if the member has opened none. */
   readonly presence?: readonly PresenceStatus[]
   /** Undefined if the member runs no deployer. */
@@ -29,7 +28,7 @@ export interface PresenceStatus {
   readonly bytes: number
   /** Calls that the member has refused at its memory limit. */
   readonly refusals: number
-  /** The limit for the member's own entries. Missing in earlier releases. */
+  /** The limit for the member's own entries. Missing if there is none. */
   readonly maxBytes?: number
   /** False while it is being copied. */
   readonly isReady: boolean

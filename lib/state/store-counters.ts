@@ -2,23 +2,26 @@ import { createHash } from 'node:crypto'
 import type { Lazy } from '../base/collections/lazy.js'
 import { EagerStart } from '../base/eager-start.js'
 import { InvalidOptionError } from '../base/errors.js'
-import { queueOf } from '../base/load/member-load.js'
 import type { RequestQueue } from '../base/load/request-queue.js'
 import { accepted, flag, resolve } from '../base/options.js'
 import type { Counters, CountersOptions } from './counters.js'
 import type { WindowState, WindowStep } from './counting/windows.js'
-import { entriesOf } from './entries/entries.js'
 import { COUNTERS_RULES, NAME_RULE, WINDOW_KIND } from './option-rules.js'
 
 /** A longer key is replaced by its hash, because clients often choose it. */
 const KEY_LENGTH_MAX = 128
 
-type Host = { counters(name: string, options?: CountersOptions): Counters }
+/** The part of a cluster that the stores for rate limits use. */
+export interface CountersHost {
+  counters(name: string, options?: CountersOptions): Counters
+  /** @internal */
+  readonly requestQueue: RequestQueue | undefined
+}
 
 /** Options of the stores for rate-limiter-flexible and NestJS. */
 export interface LimiterStoreOptions extends CountersOptions {
   /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Calls wait for its start. */
-  readonly cluster: Lazy<{ counters(name: string, options?: CountersOptions): Counters }>
+  readonly cluster: Lazy<CountersHost>
   /** The name of the counters. With a name of its own, a limiter keeps its keys when another is flooded. */
   readonly prefix?: string | undefined
   /** Whether one member counts each key, so that no burst passes the limit. Default true. */
@@ -32,7 +35,7 @@ export const STORE_OPTIONS: readonly string[] = ['cluster', 'prefix', 'exact', '
 
 /** The counters of a store for rate limits. Its options are checked at once, although the cluster may start later. */
 export class StoreCounters {
-  readonly #start: EagerStart<Counters, Host>
+  readonly #start: EagerStart<Counters, CountersHost>
   readonly #isExact: boolean
   readonly #isAligned: boolean
   #queue: RequestQueue | undefined
@@ -46,12 +49,11 @@ export class StoreCounters {
     accepted(WINDOW_KIND, window, 'window')
     this.#isExact = exact
     this.#isAligned = window === 'aligned'
-    const open = (host: Host): Counters => {
+    const open = (host: CountersHost): Counters => {
       if (typeof host?.counters !== 'function') throw new InvalidOptionError('cluster', 'a cluster', host)
-      this.#queue = queueOf(host)
+      this.#queue = host.requestQueue
       const counters = host.counters(prefix, { flushMs, maxSize, persist })
-      // An application can pass its own wrapper of the counters.
-      entriesOf(counters)?.names.countPrefix(keyPrefix, 1)
+      counters.stored.names.countPrefix(keyPrefix, 1)
       return counters
     }
     this.#start = new EagerStart(cluster, open, 'Calls of the store for rate limits fail')
@@ -59,7 +61,7 @@ export class StoreCounters {
 
   async ready(): Promise<Counters> {
     const counters = this.#start.now ?? (await this.#start.get())
-    await (entriesOf(counters)?.untilReady() ?? counters.ready)
+    await counters.stored.untilReady()
     return counters
   }
 

@@ -20,7 +20,7 @@ export interface Launch {
 export interface SimClusterOptions<Node> {
   /** Everything random follows from it. */
   readonly seed: string | number
-  /** Delays, loss and limits of the network. Default: a calm one. */
+  /** Delays, loss and limits of the network. Default: a calm one. @internal */
   readonly network?: SimNetworkOptions
   /** Starts one member on its runtime, for instance `({ name, runtime }) => createCluster({ name, runtime })`. */
   readonly launch: (launch: Launch) => Node | Promise<Node>
@@ -30,11 +30,11 @@ export interface SimClusterOptions<Node> {
 export class SimMember<Node> {
   /** The same in all runs. */
   readonly name: string
-  /** The machine, which outlives it. */
+  /** The machine, which outlives it. @internal */
   readonly host: SimHost
-  /** The runtime that `launch` got. */
+  /** The runtime that `launch` got. @internal */
   readonly runtime: SimRuntime
-  /** 1 at the first start of this name. */
+  /** 1 at the first start of this name. @internal */
   readonly life: number
   /** The result of `launch`. Undefined until `launch` has finished, and when 32 other processes have died after this one. */
   node: Node | undefined
@@ -70,9 +70,9 @@ export class SimMember<Node> {
  * ```
  */
 export class SimCluster<Node> {
-  /** The virtual time under it. */
+  /** The virtual time under it. @internal */
   readonly sim: Simulator
-  /** The hosts and links, for faults that this class has no method for. */
+  /** The hosts and links, for faults that this class has no method for. @internal */
   readonly network: SimNetwork
   readonly #launch: SimClusterOptions<Node>['launch']
   readonly #hosts = new Map<string, SimHost>()
@@ -86,17 +86,17 @@ export class SimCluster<Node> {
     this.#launch = options.launch
   }
 
-  /** Every run of a process so far, dead ones included, in the order of their starts. */
+  /** Every run of a process so far, dead ones included, in the order of their starts. @internal */
   get lives(): readonly SimMember<Node>[] {
     return this.#lives
   }
 
-  /** The present process of every name that is not dead. */
+  /** The present process of every name that is not dead. @internal */
   get members(): readonly SimMember<Node>[] {
     return [...this.#current.values()].filter(incarnation => incarnation.state !== 'dead')
   }
 
-  /** The present or last process of a name. @throws {RangeError} when it was never started */
+  /** The present or last process of a name. @throws {RangeError} when it was never started @internal */
   member(name: string): SimMember<Node> {
     const incarnation = this.#current.get(name)
     if (incarnation === undefined) throw new RangeError(`No member ${name} was started`)
@@ -110,7 +110,7 @@ export class SimCluster<Node> {
     return node
   }
 
-  /** The machine of a name; made when first asked for. */
+  /** The machine of a name; made when first asked for. @internal */
   host(name: string): SimHost {
     let host = this.#hosts.get(name)
     if (host === undefined) this.#hosts.set(name, (host = this.network.addHost(name)))
@@ -171,7 +171,7 @@ export class SimCluster<Node> {
     this.member(name).runtime.process.resume()
   }
 
-  /** Suspends the machine, like closing a laptop. It takes no bytes, and its timers and its monotonic clock stop. */
+  /** Suspends the machine, like closing a laptop. It takes no bytes, and its timers and its monotonic clock stop. @internal */
   suspend(name: string): void {
     const { host, runtime } = this.member(name)
     if (runtime.process.state !== 'running') return
@@ -179,7 +179,7 @@ export class SimCluster<Node> {
     runtime.process.suspend()
   }
 
-  /** Wakes a suspended machine. Bytes that others sent meanwhile arrive `lateMs` later, because TCP repeats them. */
+  /** Wakes a suspended machine. Bytes that others sent meanwhile arrive `lateMs` later, because TCP repeats them. @internal */
   wake(name: string, lateMs = 0): void {
     const { host, runtime } = this.member(name)
     if (!runtime.process.suspended) return
@@ -204,7 +204,7 @@ export class SimCluster<Node> {
     )
   }
 
-  /** A firewall between the two sides forgets their open connections. These go silent; new ones work. */
+  /** A firewall between the two sides forgets their open connections. These go silent; new ones work. @internal */
   forgetConnections(side: readonly string[], other: readonly string[]): void {
     forgetStreams(
       this.network,
@@ -213,7 +213,7 @@ export class SimCluster<Node> {
     )
   }
 
-  /** Undoes `cut`. */
+  /** Undoes `cut`. @internal */
   restore(from: readonly string[], to: readonly string[]): void {
     this.network.restore(
       from.map(name => this.host(name)),

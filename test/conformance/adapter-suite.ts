@@ -121,7 +121,7 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
     test(`${adapter.name}: ${title}`, body)
   }
   const serve: Adapter['serve'] = (t, options, ...rest) =>
-    adapter.serve(t, { routing: routingOf(options.cluster), ...options }, ...rest)
+    adapter.serve(t, { routing: routingOf(options.cluster as SessionHost), ...options }, ...rest)
 
   check('a new session can be read and written, and its cookie is sent once', async t => {
     const [cluster] = await place.members(t, 1)

@@ -22,7 +22,8 @@ function losingMember() {
   const lose = (): void => {
     const lost = (): Promise<never> =>
       ignorable(new Promise((_, reject) => setTimeout(reject, 20, new SessionUnavailableError())))
-    Object.assign(cluster.sessions, { commit: lost, invalidate: lost })
+    Object.assign(cluster.sessions, { commit: lost })
+    cluster.sessions.logouts.endSession = lost
   }
   return { cluster, lose }
 }

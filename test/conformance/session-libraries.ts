@@ -11,7 +11,6 @@ import type { DeltaManager } from '../../lib/sessions/session/delta-manager.js'
 import * as onExpressApps from '../../lib/web/http/express.js'
 import * as onFastifyApps from '../../lib/web/http/fastify.js'
 import * as onKoaApps from '../../lib/web/http/koa.js'
-import type { WithLazyCluster } from '../../lib/web/http/requests/admit/after-start.js'
 import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import type { RouteCookieOptions } from '../../lib/web/http/stores/routed-request.js'
 import type { StoreOptions } from '../../lib/web/http/stores/store-options.js'
@@ -43,7 +42,7 @@ export interface Library {
     more?: object,
     storing?: Omit<StoreOptions, 'cluster' | 'sessions'>,
     /** With `routeCookie` before the library. */
-    routing?: WithLazyCluster<Partial<RouteCookieOptions>>,
+    routing?: Partial<RouteCookieOptions> & Pick<RouteCookieOptions, 'cluster'>,
   ): Promise<number>
 }
 

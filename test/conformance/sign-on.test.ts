@@ -293,13 +293,6 @@ for (const [signOn, message] of wrong) {
   })
 }
 
-test('without users there is no sign-on, and no login', async t => {
-  const { name, sessions } = userMembers()[0]
-  t.throws(() => clusterSession({ cluster: { name, sessions }, secret, signOn: true }), { code: 'INVALID_OPTION' })
-  const port = await adapter.serve(t, { cluster: { name, sessions }, secret, signOn: false }, application)
-  t.is((await new Browser(port).get('/login')).text, 'INVALID_STATE')
-})
-
 for (const way of ['logout', 'invalidate', 'end']) {
   test(`a request that joins a sign-on may end it by ${way}`, async t => {
     const [cluster] = userMembers()

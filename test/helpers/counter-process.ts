@@ -1,8 +1,10 @@
 /** A member with a web server in a process of its own: every POST adds one to the session's counter and tells it. */
+
 import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { createCluster } from '../../lib/index.js'
-import { clusterSession, type SessionRequest } from '../../lib/web/http/index.js'
+import type { SessionRequest } from '../../lib/web/http/adapters/node.js'
+import { clusterSession } from '../../lib/web/http/index.js'
 import { suspendedRuntime } from './suspended-runtime.js'
 
 const [name = 'child', group = 'test', port, secret = 'secret', membership = '{}', halt = 'stop'] =

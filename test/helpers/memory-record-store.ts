@@ -5,8 +5,8 @@ import type {
   AttributeWrites,
   IssuedDelta,
   RecordChange,
-  RecordStore,
   RemovalReason,
+  ReplicatedStore,
   WriteOptions,
 } from '../../lib/replication/model/record-store.js'
 import { MAX_INACTIVE } from '../../lib/replication/model/record-store.js'
@@ -24,7 +24,7 @@ interface Delta {
   readonly writes: AttributeWrites
 }
 
-/** A clock that advances only when the test tells it to. */
+/** A clock whose time advances only when the test tells it to. Its timers are the host's, and keep no process alive. */
 export class ManualClock implements Clock {
   nowMs = 1_000_000
   wall(): number {
@@ -33,11 +33,12 @@ export class ManualClock implements Clock {
   monotonic(): number {
     return this.nowMs
   }
-  setTimer(): Timer {
-    throw new Error('no timers here')
+  setTimer(delayMs: number, run: () => void): Timer {
+    const timer = setTimeout(run, delayMs).unref()
+    return { cancel: () => clearTimeout(timer) }
   }
-  soon(): void {
-    throw new Error('no turns here')
+  soon(run: () => void): void {
+    setImmediate(run)
   }
 }
 
@@ -62,7 +63,7 @@ export class CountingRandom implements Random {
  * A RecordStore after the contract, without a network: attributes are joined by stamp, removal is final, and linked
  * stores hear of every delta at once, or when `flush` is called while the link is held.
  */
-export class MemoryRecordStore implements RecordStore {
+export class MemoryRecordStore implements ReplicatedStore {
   readonly ready = true
   readonly origin: string
   readonly written: Delta[] = []
@@ -71,17 +72,18 @@ export class MemoryRecordStore implements RecordStore {
   /** The outcome of all receipts. `undefined`: they stay open. */
   outcome: SendReceipt['outcome'] | undefined = 'met'
   held = false
+  onNotice: (payload: Uint8Array, from: string) => unknown = () => {}
   readonly #clock: Clock
   readonly #cells = new Map<RecordKey, Map<string, Cell>>()
   readonly #used = new Map<RecordKey, number>()
   readonly #tombstones = new Set<RecordKey>()
   readonly #listeners = new Set<(change: RecordChange) => void>()
-  readonly #peers: MemoryRecordStore[] = []
+  readonly peers: MemoryRecordStore[] = []
   readonly #applied = new Set<string>()
   /** Whether the linked stores are members, as far as `present` says. */
   linked = true
   #waiting: { readonly dot: Dot; readonly done: (here: boolean) => void }[] = []
-  #queue: Delta[] = []
+  #queue: ((peer: MemoryRecordStore) => void)[] = []
   #seq = 0
   #latest: Stamp | undefined
 
@@ -95,8 +97,8 @@ export class MemoryRecordStore implements RecordStore {
       new MemoryRecordStore(clock, 'a'.repeat(32)),
       new MemoryRecordStore(clock, 'b'.repeat(32)),
     ]
-    pair[0].#peers.push(pair[1])
-    pair[1].#peers.push(pair[0])
+    pair[0].peers.push(pair[1])
+    pair[1].peers.push(pair[0])
     return pair
   }
 
@@ -158,7 +160,15 @@ export class MemoryRecordStore implements RecordStore {
   }
 
   present(origin: string): boolean {
-    return this.linked && this.#peers.some(peer => peer.origin === origin)
+    return this.linked && this.peers.some(peer => peer.origin === origin)
+  }
+
+  mayArrive(origin: string): boolean {
+    return this.present(origin)
+  }
+
+  isEverywhere(): boolean {
+    return false
   }
 
   /** Requests that wait for a delta, until another store flushes or `giveUp` is called. */
@@ -197,7 +207,17 @@ export class MemoryRecordStore implements RecordStore {
     this.held = false
     const queue = this.#queue
     this.#queue = []
-    for (const delta of queue) for (const peer of this.#peers) peer.#apply(delta, 'remote')
+    for (const deliver of queue) this.peers.forEach(deliver)
+  }
+
+  /** Sends a notice of the history of ids to the linked stores, behind the deltas so far. */
+  sendNotice(payload: Uint8Array): void {
+    this.#send(peer => peer.onNotice(payload, this.origin))
+  }
+
+  #send(deliver: (peer: MemoryRecordStore) => void): void {
+    this.#queue.push(deliver)
+    if (!this.held) this.flush()
   }
 
   /** It is later than all stamps that this store has seen. */
@@ -211,8 +231,7 @@ export class MemoryRecordStore implements RecordStore {
     this.written.push(delta)
     this.sends.push(send)
     this.#apply(delta, 'local')
-    this.#queue.push(delta)
-    if (!this.held) this.flush()
+    this.#send(peer => peer.#apply(delta, 'remote'))
     const { outcome } = this
     if (outcome !== undefined) send.settled?.({ outcome, wanted: 1, received: 1, applied: 1, faulty: [] })
     return { key: delta.key, dot: delta.stamp, stamp: delta.stamp, bytes: sizeOf(delta) }

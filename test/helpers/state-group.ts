@@ -1,9 +1,9 @@
 import { createSessionServer } from '../../lib/cluster/create.js'
-import { type Cluster, type ClusterOptionsInput, createCluster } from '../../lib/index.js'
+import { type Cluster, type ClusterOptions, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import type { SimNetworkOptions } from '../../lib/testing/sim-network.js'
 
-interface Options extends Pick<ClusterOptionsInput, 'receiver' | 'replication' | 'sender'> {
+interface Options extends Pick<ClusterOptions, 'receiver' | 'replication' | 'sender'> {
   readonly network?: SimNetworkOptions
   readonly seed?: number
   /** The limit of each heap. */

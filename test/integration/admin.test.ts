@@ -98,7 +98,7 @@ test('a member says so if it does not know a question, and ignores what it does 
   const { channel } = await memberAndTool(t)
   const rpc = channel.rpc('~admin')
   const ask = async (request: unknown): Promise<unknown> => (await rpc.request(request)).replies[0]?.value
-  t.deepEqual(await ask({ ask: 'future' }), { problem: 'runs an older version, which does not know "future"' })
+  t.deepEqual(await ask({ ask: 'future' }), { problem: 'failed: it does not know the request "future"' })
   t.deepEqual(await ask({ ask: 'events', limit: 1, future: 1 }), {
     answer: [{ ...((await ask({ ask: 'events', limit: 1 })) as { answer: object[] }).answer[0] }],
   })

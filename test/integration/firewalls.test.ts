@@ -13,13 +13,13 @@ import { SEED } from '../helpers/seed.js'
 
 const REFUSED = /--|0x[\da-f]{3}/i
 
-test('a cookie that was escaped names the same writes, and so does one of 0.8.0 that repeats its token', t => {
+test('a cookie that was escaped names the same writes', t => {
   const random = new SimRandom(SEED)
   const cookie = new SeenCookie('seen', ['secret'], 'sid')
   let escaped = 0
   for (let seq = 1; seq <= 3_000; seq++) {
     const token = writeToken({ origin: memberId(1_800_000_000_000, random.bytes(MEMBER_ID_RANDOM_BYTES)), seq })
-    const values = [cookie.value(seq % 2 === 0 ? [token] : [token, token]), cookie.decisiveValue(token, seq)]
+    const values = [cookie.value([token]), cookie.decisiveValue(token, seq)]
     const header = `seen=${escapeSql(values[0]!)}; seen.id=${escapeSql(values[1]!)}`
     const { seats, decisive } = cookie.read(header)
     const areSigned = cookie.isSigned(seats[0]!.value) && cookie.isSigned(decisive!.value)

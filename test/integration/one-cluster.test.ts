@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { inspect } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
-import { type ClusterOptionsInput, createCluster, type SharedCluster, sharedCluster } from '../../lib/index.js'
+import { type ClusterOptions, createCluster, type SharedCluster, sharedCluster } from '../../lib/index.js'
 import { until } from '../helpers/loopback-cluster.js'
 
 const PATIENT = { timeoutMs: 60_000 }
@@ -72,7 +72,7 @@ test('after a failed join, the next publish tries again, and nothing is lost', a
   const { other, options } = await server(t)
   const heard: unknown[] = []
   other.pubsub('cache').subscribe('users', key => heard.push(key))
-  let given: ClusterOptionsInput = { name: '' }
+  let given: ClusterOptions = { name: '' }
   const shared = share(t, () => given)
   const bus = shared.pubsub('cache')
   bus.publish('users', 'ann')
@@ -95,7 +95,7 @@ test('each other member of a cluster shows the remedy on a sharedCluster, which 
   const names = [...Object.keys(cluster), ...Object.getOwnPropertyNames(Object.getPrototypeOf(cluster))]
   t.deepEqual(
     names.filter(name => !name.startsWith('_') && !(name in shared)),
-    ['routeOf', 'unknownMembers'],
+    ['routeOf', 'unknownMembers', 'seenRetirements'],
     'only internal fields are missing',
   )
   t.regex(inspect({ shared }, { showHidden: true }), /Function: web1/)

@@ -7,7 +7,7 @@ import { AdminService } from '../../lib/admin/admin-service.js'
 import * as baseErrors from '../../lib/base/errors.js'
 import { SendError } from '../../lib/channel/send-error.js'
 import { Cluster, type ClusterOptions, dispatch, Session, sharedCluster } from '../../lib/index.js'
-import { hidePrincipal, sessionBehind } from '../../lib/sessions/session/session.js'
+import { sessionBehind } from '../../lib/sessions/session/session.js'
 import { KeyvTribeline } from '../../lib/state/keyv.js'
 import { readyHandler } from '../../lib/web/http/service/readiness.js'
 import { Browser } from '../conformance/adapter-suite.js'
@@ -126,7 +126,7 @@ test('administration and sessions work with a cluster of another copy', async t 
   t.is((await AdminService.of(cluster).report()).members.length, 1)
   t.is(sessionBehind(new Proxy(session, { get: (target, name) => Reflect.get(target, name) })), session)
   session.principal = 'ann'
-  hidePrincipal(session)
+  session.isPrincipalHidden = true
   t.falsy(session.principal)
 })
 

@@ -3,10 +3,11 @@ import { readFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
+import type { Runtime } from '../../lib/base/runtime/runtime.js'
 import { decodeFrame, encodeFrame } from '../../lib/channel/wire/codec.js'
 import { FrameDecoder, PREFIX_BYTES } from '../../lib/channel/wire/frame.js'
 import type { Frame } from '../../lib/channel/wire/messages.js'
-import { type Cluster, createCluster, type Runtime } from '../../lib/index.js'
+import { type Cluster, createCluster } from '../../lib/index.js'
 import { until } from '../helpers/loopback-cluster.js'
 
 /** Times, addresses and names as the frozen messages have them. */

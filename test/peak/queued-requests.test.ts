@@ -11,7 +11,6 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { TLSSocket } from 'node:tls'
 import test, { type ExecutionContext } from 'ava'
 import sinon from 'sinon'
-import { queueOf } from '../../lib/base/load/member-load.js'
 import { mustNotWait } from '../../lib/base/load/waiting-request.js'
 import { ServerSocket } from '../../lib/base/runtime/node-socket.js'
 import { type Cluster, type ClusterOptions, createCluster, type Interceptor } from '../../lib/index.js'
@@ -52,7 +51,7 @@ function block(ms: number): void {
 
 /** Puts pages of 100 ms ahead of the request that is arriving. Resolves when they are served. */
 function backlog(cluster: Cluster, length: number): Promise<unknown> {
-  const queue = queueOf(cluster)!
+  const queue = cluster.requestQueue!
   queue.engage()
   return Promise.all(Array.from({ length }, () => queue.enter('new', { headers: {} } as never)?.then(() => block(100))))
 }
@@ -130,10 +129,10 @@ for (const [title, headers] of [
   test.serial(`${title} waits neither at the middleware nor at a store behind it`, async t => {
     const cluster = await start(t)
     const [route, store] = [routeCookie({ cluster, secret }), new TribelineStore({ cluster })]
-    const enter = sinon.spy(queueOf(cluster)!, 'enter')
+    const enter = sinon.spy(cluster.requestQueue!, 'enter')
     t.teardown(() => enter.restore())
     const handle = (req: IncomingMessage): void => {
-      queueOf(cluster)!.engage()
+      cluster.requestQueue!.engage()
       route(req.resume(), new ServerResponse(req), () => store.get('unknown', () => req.socket.destroy()))
     }
     const port = await listen(t, handle)
@@ -163,7 +162,7 @@ for (const [title, options, body, runs, pages = 12] of [
     })
     const sent = request({ host: '127.0.0.1', port, ...options }).end(body)
     await once(sent, 'error')
-    await until(() => queueOf(cluster)!.waitMs === 0)
+    await until(() => cluster.requestQueue!.waitMs === 0)
     t.deepEqual(bodies, runs ? [body] : [])
   })
 }
@@ -217,7 +216,7 @@ for (const when of ['before', 'after']) {
       listeners.add(req.socket.listenerCount('resume'))
       const call = (): unknown => (read ??= Promise.all([backlog(cluster, 25), cache.get('key')]))
       if (when === 'before') call()
-      res.end(String(queueOf(cluster)!.waitMs > 0))
+      res.end(String(cluster.requestQueue!.waitMs > 0))
       call()
     })
     const socket = new Socket().connect(port, '127.0.0.1')
@@ -275,7 +274,7 @@ test.serial('pages that render after their login is acknowledged run in several 
   const most = await mostPerTurn(page =>
     listen(t, (req, res) => {
       delete req.headers.cookie
-      queueOf(cluster)!.engage()
+      cluster.requestQueue!.engage()
       session({ cluster, secret })(req, res, () =>
         sessionOf(req)!
           .login('ann')
@@ -295,7 +294,7 @@ test.serial('queued reads of a cache see the writes of the requests ahead of the
   const query = (): Promise<void> =>
     new Promise(resolve => queries.push(resolve) === 50 && queries.map(reply => reply()))
   const port = await listen(t, async (req, res) => {
-    queueOf(cluster)!.engage()
+    cluster.requestQueue!.engage()
     if (req.url === '/query') await query()
     if (req.url !== '/') await cache.set('count', (await cache.get<number>('count'))! + 1)
     res.end()
@@ -317,7 +316,7 @@ for (const call of ['read', 'write', 'hit'] as const) {
     await calls[call]('first')
     const port = await listen(t, async (req, res) => {
       if (req.url === '/later') await delay(1)
-      queueOf(cluster)!.engage()
+      cluster.requestQueue!.engage()
       let [batches, isOpen] = [0, false]
       // DataLoader collects its keys in this way.
       const load = (): void => {

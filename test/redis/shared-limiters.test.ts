@@ -2,7 +2,6 @@ import { ThrottlerStorageRedisService } from '@nest-lab/throttler-storage-redis'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
 import { RateLimiterRedis, RateLimiterRes, type RateLimiterStoreAbstract } from 'rate-limiter-flexible'
-import { entriesOf } from '../../lib/state/entries/entries.js'
 import { ThrottlerStorageTribeline } from '../../lib/state/nestjs-throttler.js'
 import { RateLimiterTribeline } from '../../lib/state/rate-limiter-flexible.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
@@ -17,7 +16,7 @@ const HOUR = 3_600
 async function members(t: ExecutionContext, name: string) {
   const join = loopbackGroup(t)
   const all = await Promise.all([join('a'), join('b'), join('c')])
-  const entries = all.map(member => entriesOf(member.counters(name)))
+  const entries = all.map(member => member.counters(name).stored)
   await until(() =>
     entries.every((one, at) => all.every(({ channel }, n) => n === at || one.isCopiedBy(channel.local.id))),
   )

@@ -1,4 +1,4 @@
-// Fails if this build does worse than an earlier release in the bench `releases`. An argument is a pattern for titles of scenarios.
+// Fails if this build does worse than the last release in the bench `releases`. An argument is a pattern for titles of scenarios.
 import assert from 'node:assert/strict'
 import { ACCEPTED } from '../../bench/releases/accepted.js'
 import { compare } from '../../bench/releases/compare.js'

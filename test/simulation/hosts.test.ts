@@ -333,7 +333,7 @@ for (const incident of ['crash', 'partition']) {
     await sim.run(10_000)
     const verdicts: boolean[] = []
     for (const { channel } of others)
-      channel.once('memberDisappeared', () => verdicts.push(channel.hasEnded(lost!.channel.local.id)))
+      channel.once('memberDisappeared', () => verdicts.push(channel.group.hasEnded(lost!.channel.local.id)))
     if (incident === 'crash') sim.crash('a')
     else sim.partition(['a'], ['b', 'c', 'd', 'e'])
     await sim.run(incident === 'crash' ? 3_000 : 6_000)

@@ -1,7 +1,6 @@
 import test from 'ava'
 import { AdminService, metricsText } from '../../lib/admin/index.js'
 import { type Cluster, createCluster, type TrackedEntry } from '../../lib/index.js'
-import { entriesOf } from '../../lib/state/entries/entries.js'
 import { SimCluster } from '../../lib/testing/index.js'
 import { StateGroup } from '../helpers/state-group.js'
 
@@ -36,7 +35,7 @@ for (const seconds of [15, 90]) {
     await group.run(500)
     t.deepEqual(events, ['leave c', 'join c', 'leave c', 'leave a'])
     await group.run(32_000)
-    t.is(entriesOf(b.presence('online')).size, 1, 'the records of past members are freed')
+    t.is(b.presence('online').stored.size, 1, 'the records of past members are freed')
   })
 }
 

@@ -1,5 +1,5 @@
-import type { Endpoint, Network, Stream } from '../../lib/base/runtime/runtime.js'
-import { type Cluster, type ClusterOptions, createCluster, type Runtime } from '../../lib/index.js'
+import type { Endpoint, Network, Runtime, Stream } from '../../lib/base/runtime/runtime.js'
+import { type Cluster, type ClusterOptions, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { readyAnswer } from '../../lib/web/http/index.js'
 import { settled } from './counters.js'

@@ -1,5 +1,4 @@
 import type { MemberId } from '../../lib/channel/membership/member.js'
-import { derivedTables } from '../../lib/replication/image/copy-image.js'
 import type { ReplicaOptionsInput } from '../../lib/replication/model/options.js'
 import type { RecordChange } from '../../lib/replication/model/record-store.js'
 import type { Replica } from '../../lib/replication/replica.js'
@@ -42,13 +41,13 @@ export function useImages(node: SimNode, { changed, mark }: NodeSetup): void {
     for (const key of replica.keys())
       changed(node, { kind: 'created', key, cause: 'remote', names: [...replica.attributes(key)!.keys()] })
   }
-  derivedTables.set(replica, {
+  replica.image.tables = {
     release: '',
     bytesMax: Infinity,
     queueBytes: Infinity,
     obstacle: () => undefined,
     image: image => image.whenAccepted(loaded),
-  })
+  }
 }
 
 /** Faults between topic and network. */

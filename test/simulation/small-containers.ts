@@ -1,4 +1,5 @@
-import { type Cluster, createCluster, type DrainOptions, type DrainReport, type Runtime } from '../../lib/index.js'
+import type { Runtime } from '../../lib/base/runtime/runtime.js'
+import { type Cluster, createCluster, type DrainOptions, type DrainReport } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { SimCore } from '../../lib/testing/sim-core.js'
 import { readyAnswer } from '../../lib/web/http/index.js'

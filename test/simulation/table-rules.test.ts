@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { type Cluster, CountUnavailableError, createCluster } from '../../lib/index.js'
-import { entriesOf } from '../../lib/state/entries/entries.js'
 import { ThrottlerStorageTribeline } from '../../lib/state/nestjs-throttler.js'
 import { RateLimiterTribeline } from '../../lib/state/rate-limiter-flexible.js'
 import { RECIPES, runRecipe } from '../helpers/recipes.js'
@@ -60,7 +59,7 @@ test('copies with equal vectors and different rows are noticed and repaired', as
   const members = await group.inOrder('a', 'b', 'client')
   for (const key of ['x', 'y', 'z']) members[0].map('m').set(key, 1)
   await group.run(1_000)
-  const entries = members.map(member => entriesOf(member.map('m')))
+  const entries = members.map(member => member.map('m').stored)
   entries[1]!.table.drop(entries[1]!.rowOf('x'), 'local')
   entries[2]!.table.drop(entries[2]!.rowOf('y'), 'local')
   await group.run(20_000)
@@ -79,7 +78,7 @@ test('a healthy group under load pulls nothing, and closes old origins without l
   }
   await group.run(130_000)
   for (const map of maps)
-    t.like({ ...map.stats(), origins: entriesOf(map).table.seen.size }, { records: 600, pulls: 0, origins: 0 })
+    t.like({ ...map.stats(), origins: map.stored.table.seen.size }, { records: 600, pulls: 0, origins: 0 })
   const [d] = await group.inOrder('d')
   await group.within(1_000, d.map('m').ready)
   t.is(d.map('m').size, 600)
@@ -89,7 +88,7 @@ test('the writes of one turn share a message, and members of this release exchan
   const group = new StateGroup({ open: cluster => cluster.map('m') })
   const [a] = await group.inOrder('a', 'b', 'store')
   await group.run(2_000)
-  const { link } = entriesOf(a.map('m')).shared
+  const { link } = a.map('m').stored.shared
   const send = link.send.bind(link)
   let messages = 0
   link.send = (...all) => {

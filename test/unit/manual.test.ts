@@ -133,6 +133,8 @@ test('each event, error and warning has a cause and says what to do', t => {
 interface Subject {
   readonly page: string
   readonly headings: readonly string[]
+  /** Its rows on another page. */
+  readonly further?: readonly Row[]
   /** Its name in the column "Of", if it shares a table. */
   readonly of?: string
   /** Passes options to the function, which lists the names that it knows if one is unknown. */
@@ -168,6 +170,7 @@ const ofPresence = inGuide('presence.md', 'Options')
 
 const CLUSTER: Subject = {
   ...at('options.md', 'What most applications need', 'createCluster'),
+  further: rows('lib/replication/README.md', 'Fine-tuning'),
   // It checks the same options as createCluster, and starts nothing.
   call: createChannel,
   blocks: ['membership', 'receiver', 'sender', 'sessions', 'users', 'rebalance', 'replication'],
@@ -411,10 +414,10 @@ function defaultsIn(folder: string, name: string): string[] {
 }
 
 /** The options in the tables of a function, each with its default. In "`a.b`, `.c`", the second name is `a.c`. */
-function documented({ page, headings, of }: Subject): Map<string, string> {
-  const own = headings
-    .flatMap(heading => rows(page, heading))
-    .filter(row => 'Option' in row && (of === undefined || column([row], 'Of').includes(of)))
+function documented({ page, headings, of, further = [] }: Subject): Map<string, string> {
+  const own = [...headings.flatMap(heading => rows(page, heading)), ...further].filter(
+    row => 'Option' in row && (of === undefined || column([row], 'Of').includes(of)),
+  )
   return new Map(
     own.flatMap(row => {
       const names = column([row], 'Option')
@@ -466,7 +469,7 @@ function files(folder: string, ending: string): string[] {
 }
 
 function readPage(name: string): string {
-  return read(`lib/docs/${manualPages(root).find(page => basename(page) === name)}`)
+  return read(name.includes('/') ? name : `lib/docs/${manualPages(root).find(page => basename(page) === name)}`)
 }
 
 function read(path: string): string {

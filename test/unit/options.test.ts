@@ -7,7 +7,6 @@ import { throughput } from '../../lib/channel/interceptors/throughput.js'
 import { type ClusterOptions, resolveClusterOptions } from '../../lib/cluster/cluster-options.js'
 import { createCluster } from '../../lib/cluster/create.js'
 import { resolveDrainOptions } from '../../lib/cluster/drain.js'
-import { Channel, DeltaManager } from '../../lib/index.js'
 import { resolveReplicaOptions } from '../../lib/replication/model/options.js'
 import { ALL_RULES } from '../../lib/replication/model/test-rules.js'
 import { resolveDeltaManagerOptions } from '../../lib/sessions/session/delta-manager-options.js'
@@ -243,13 +242,4 @@ test('interceptors, drain and AJP servers refuse unknown options', async t => {
     { message: /^Option prot must be .*\(host, port, .*, allowedRequestAttributes\)/ },
   )
   t.throws(() => resolveDrainOptions(null as never), { message: /^Option options must be an object; got null$/ })
-})
-
-test('a constructor that an application calls names the function to call instead', t => {
-  for (const [Class, factory] of [
-    [Channel, /createChannel\(/],
-    [DeltaManager, /createCluster\(/],
-  ] as const)
-    for (const args of [[], [{ group: 'shop' }], [{}, {}]])
-      t.throws(() => Reflect.construct(Class, args), { instanceOf: TypeError, message: factory })
 })

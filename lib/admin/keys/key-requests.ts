@@ -105,7 +105,7 @@ export interface KeyQuestions {
   }
 }
 
-/** The name by which a listed key is read or deleted. A member of release 0.5.0 lists no exact names. */
+/** The name by which a listed key is read or deleted. */
 export function exactNameOf({ key, exact = key }: ListedKey): string {
   return exact
 }

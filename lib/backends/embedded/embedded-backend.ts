@@ -294,7 +294,7 @@ export class EmbeddedBackend implements SessionBackend {
       },
       isStarting: this.#isStarting,
       observer: this.#deps.observer,
-      hasEnded: id => channel.hasEnded(id),
+      hasEnded: id => channel.group.hasEnded(id),
       place,
       options,
       replication,

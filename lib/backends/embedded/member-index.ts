@@ -31,7 +31,7 @@ const SCAN_TIMEOUT_MS = 3_000
 
 interface MemberIndexDeps {
   readonly clock: Clock
-  readonly channel: Pick<Channel, 'local' | 'hosts' | 'rpc' | 'isSilent'>
+  readonly channel: Pick<Channel, 'local' | 'hosts' | 'rpc' | 'group'>
   readonly local: SessionIndex
   /** Whether other members may own sessions that this one does not. */
   isPartitioned(): boolean
@@ -154,7 +154,7 @@ export class MemberIndex implements SessionIndex {
     skipsSilent = false,
   ): Promise<Page<R>> {
     const others = this.#others()
-    const asked = others.filter(id => !skipsSilent || !this.#deps.channel.isSilent(id))
+    const asked = others.filter(id => !skipsSilent || !this.#deps.channel.group.silent.has(id))
     const items = await this.#request(asked, request, isResponse, TIMEOUT_MS)
     return { items, isComplete: items.length === others.length && this.#deps.isCovered() }
   }

@@ -41,12 +41,12 @@ export class SplitCheck {
     const { faulty } = await new Promise<SendReceipt>(resolve =>
       this.#ping.send(Uint8Array.of(0), { ack: 'received', timeoutMs: RESPONSE_MS }, resolve),
     )
-    // A member of an earlier release rejects the ping, which is a response too.
+    // A member that has not opened the topic rejects the ping, which is a response too.
     return this.hasLostMember || faulty.some(({ reason }) => reason !== 'rejected')
   }
 
   #forgetDead(): void {
     for (const [id, atMs] of this.#lostAtMs)
-      if (this.#channel.hasEnded(id) || this.#clock.monotonic() - atMs >= AWAITED_MS) this.#lostAtMs.delete(id)
+      if (this.#channel.group.hasEnded(id) || this.#clock.monotonic() - atMs >= AWAITED_MS) this.#lostAtMs.delete(id)
   }
 }

@@ -6,7 +6,7 @@ import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { Dot } from '../../replication/model/stamp.js'
 import { writerIn, writerOf } from './write-name.js'
 
-/** The message is a session id. The receiver rejects it if it expects the database to have that session. So does an earlier release. */
+/** The message is a session id. The receiver rejects it if it expects the database to have that session. */
 const TOPIC = '~missing-session'
 /** A write that has not arrived after this is lost. */
 const COMING_MS = 60_000

@@ -15,7 +15,7 @@ export interface FormerSession {
   readonly ttlMs: number
 }
 
-/** What a session gets when it is taken over. @internal */
+/** What a session gets when it is taken over. */
 export interface TakeOver {
   readonly codec: SessionCodec
   /** This host's clock, and the group's. */

@@ -1,7 +1,5 @@
 /** Everything that applications import from `tribeline/postgres`. */
 
-export type { SessionHome } from '../../sessions/contract/session-backend.js'
-export type { PostgresPool } from './pool.js'
 export {
   type ConnectPgSimpleOptions,
   connectPgSimpleLayout,

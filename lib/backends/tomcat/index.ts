@@ -1,6 +1,5 @@
 /** Everything that applications import from `tribeline/tomcat`. */
 
-export type { JavaNumberType } from './java/classes.js'
 export type { JavaValue } from './java/to-javascript.js'
 export { unwrapJava } from './java/unwrap-java.js'
 export { fromServerXml, type ServerXmlOptions } from './server-xml/from-server-xml.js'
@@ -9,4 +8,4 @@ export type { PrincipalOf } from './sessions/attributes.js'
 export { springPrincipal } from './spring-principal.js'
 export { tomcatHome } from './tomcat-home.js'
 export { TomcatJoinError } from './tomcat-member.js'
-export type { ServerXmlFacts, TomcatHomeOptions, TomcatInterceptor, TomcatStaticMember } from './tomcat-options.js'
+export type { TomcatHomeOptions, TomcatInterceptor, TomcatStaticMember } from './tomcat-options.js'

@@ -33,6 +33,7 @@ const CHECKS_PER_TICK = 5_000
 
 /** Members are running, but none has given its sessions. To start without them would log their users out. */
 export class TomcatJoinError extends TribelineError {
+  /** @internal */
   constructor(why: string) {
     super('TOMCAT_JOIN_FAILED', `The sessions of the Tomcat cluster cannot be fetched. ${why}`, { retriable: true })
   }

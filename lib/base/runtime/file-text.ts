@@ -1,13 +1,16 @@
 import { Buffer } from 'node:buffer'
 
-/** The text of a file in UTF-8, or in UTF-16 as PowerShell writes it, with `\n` as line end. Undefined if the bytes are no text. */
-export function fileText(bytes: Uint8Array): string | undefined {
-  const [first, second] = bytes
+/** Byte order marks, by their first two bytes. Windows PowerShell writes UTF-16. */
+const MARKS: Readonly<Record<string, string>> = { efbb: 'utf-8', fffe: 'utf-16le', feff: 'utf-16be' }
+
+/**
+ * The text of a file, with `\n` as line end. `encoding` applies unless the file has a byte order mark. Undefined if the bytes are not
+ * valid in that encoding, or the encoding is unknown.
+ */
+export function fileText(bytes: Uint8Array, encoding = 'utf-8'): string | undefined {
+  const label = MARKS[Buffer.from(bytes.subarray(0, 2)).toString('hex')] ?? encoding
   try {
-    const isBigEndian = first === 0xfe && second === 0xff
-    const encoding = isBigEndian || (first === 0xff && second === 0xfe) ? 'utf-16le' : 'utf-8'
-    const text = new TextDecoder(encoding, { fatal: true }).decode(isBigEndian ? Buffer.from(bytes).swap16() : bytes)
-    return /[^\P{Cc}\s]/u.test(text) ? undefined : text.replace(/\r\n?/g, '\n')
+    return new TextDecoder(label, { fatal: true }).decode(bytes).replace(/\r\n?/g, '\n')
   } catch {
     return undefined
   }

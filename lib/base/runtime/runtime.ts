@@ -6,12 +6,12 @@ export interface Timer {
   cancel(): void
 }
 
-/** The clock's last monotonic reading, or a new one if the clock keeps none. @internal */
+/** The clock's last monotonic reading, or a new one if the clock keeps none. */
 export function recentOf(clock: Clock): number {
   return clock.recent?.() ?? clock.monotonic()
 }
 
-/** The wall clock's time to the precision of {@link recentOf}, or a new reading of it. @internal */
+/** The wall clock's time to the precision of {@link recentOf}, or a new reading of it. */
 export function recentWallOf(clock: Clock): number {
   return clock.recentWall?.() ?? clock.wall()
 }
@@ -31,9 +31,9 @@ export interface Clock {
   recentWall?(): number
   /** Like `monotonic`, with the time in which the machine was suspended. Asked if the wall clock has jumped. Unset: unknown. */
   uptime?(): number
-  /** The CPU time that this process has used. Unset: unknown. @internal */
+  /** The CPU time that this process has used. Unset: unknown. */
   cpuMs?(): number
-  /** How long the event loop has waited for input or timers, in total. Unset: unknown. @internal */
+  /** How long the event loop has waited for input or timers, in total. Unset: unknown. */
   idleMs?(): number
   /** Runs once after `delayMs`; never keeps the process alive. */
   setTimer(delayMs: number, run: () => void): Timer
@@ -63,11 +63,10 @@ export interface Endpoint {
 
 /**
  * Why a stream is over. `local`: we destroyed it. `untrusted`: one end does not accept the key or certificate of the other.
- * @internal
  */
 export type StreamEnd = 'end' | 'reset' | 'refused' | 'timeout' | 'unreachable' | 'local' | 'untrusted'
 
-/** One reliable, ordered stream of bytes. @internal */
+/** One reliable, ordered stream of bytes. */
 export interface Stream {
   /** The other end: for an accepted stream, where it came from. */
   readonly remote: Endpoint
@@ -89,7 +88,7 @@ export interface Stream {
   resume(): void
 }
 
-/** The callbacks of a stream. Nothing is called after `closed`, which is called exactly once. @internal */
+/** The callbacks of a stream. Nothing is called after `closed`, which is called exactly once. */
 export interface StreamHandlers {
   /** The stream is connected (once, for streams made by `connect`; never for accepted ones). */
   opened?(): void
@@ -103,7 +102,7 @@ export interface StreamHandlers {
   closed(end: StreamEnd): void
 }
 
-/** A key that two ends share. @internal */
+/** A key that two ends share. */
 export interface StreamKey {
   /** Names the key in clear text. */
   readonly id: string
@@ -118,7 +117,7 @@ export interface CertificateFiles {
   readonly ca: string
 }
 
-/** How streams are encrypted, and which other ends are accepted. @internal */
+/** How streams are encrypted, and which other ends are accepted. */
 export interface StreamSecurity {
   /** Streams are opened with the first key; other ends may use any of them. */
   readonly keys: readonly StreamKey[]
@@ -130,7 +129,7 @@ export interface StreamSecurity {
   refused(remote: Endpoint, why: string): void
 }
 
-/** A listening socket. It keeps the process alive until closed. @internal */
+/** A listening socket. It keeps the process alive until closed. */
 export interface Listener {
   /** Where it listens, with the port it got. */
   readonly endpoint: Endpoint
@@ -140,7 +139,7 @@ export interface Listener {
   close(): void
 }
 
-/** A bound datagram socket. @internal */
+/** A bound datagram socket. */
 export interface DatagramSocket {
   /** Best effort: may be lost, repeated or overtaken. */
   send(bytes: Uint8Array, to: Endpoint): void
@@ -148,7 +147,7 @@ export interface DatagramSocket {
   close(): void
 }
 
-/** What to bind for datagrams. @internal */
+/** What to bind for datagrams. */
 export interface DatagramOptions {
   /** The port to receive on; 0: any. */
   readonly port: number
@@ -161,7 +160,7 @@ export interface DatagramOptions {
   }
 }
 
-/** The callbacks of a datagram socket. @internal */
+/** The callbacks of a datagram socket. */
 export interface DatagramHandlers {
   /** A datagram came in, whole. */
   message(bytes: Uint8Array, from: Endpoint): void
@@ -171,7 +170,7 @@ export interface DatagramHandlers {
   sendFailed?(error: Error): void
 }
 
-/** The network. @internal */
+/** The network. */
 export interface Network {
   /** The host's name. Unset: it has none. */
   readonly hostName?: string
@@ -196,14 +195,14 @@ export interface Network {
   bindDatagram(options: DatagramOptions, handlers: DatagramHandlers): Promise<DatagramSocket>
 }
 
-/** Measures how long input waits for this process. @internal */
+/** Measures how long input waits for this process. */
 export interface WaitMeter {
   /** The average since the last call, in milliseconds. */
   read(): number
   stop(): void
 }
 
-/** A process manager that may replace a process by starting its successor beside it. @internal */
+/** A process manager that may replace a process by starting its successor beside it. */
 export interface Supervisor {
   /** How long after its signal it kills the process. Unset: not known. */
   readonly killTimeoutMs?: number
@@ -227,7 +226,7 @@ export interface Runtime {
     readonly processBytes: number
     /** The limit of the JavaScript heap. */
     readonly heapBytes: number
-    /** How much of the heap is free for long-lived objects. Garbage counts as used. Unset: all of it. @internal */
+    /** How much of the heap is free for long-lived objects. Garbage counts as used. Unset: all of it. */
     freeHeapBytes?(): number
   }
 }

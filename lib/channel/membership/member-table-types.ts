@@ -24,7 +24,7 @@ export type HeardVia = 'datagram' | 'connection'
 
 /** The outcome of a dial as the table needs it. */
 export type DialOutcome =
-  | { readonly kind: 'welcome'; readonly member: Member; readonly incarnation: number; readonly protocol?: number }
+  | { readonly kind: 'welcome'; readonly member: Member; readonly incarnation: number }
   /** Somebody responded, but will not have us, or is ourselves. */
   | { readonly kind: 'refused'; readonly self: boolean }
   | { readonly kind: 'failed' }
@@ -35,7 +35,7 @@ export type MemberEffect =
   /** The caller must call `verified(member.id, token, …)` with the result. */
   | { readonly kind: 'verify'; readonly member: Member; readonly why: SuspicionWhy; readonly token: number }
   /** `isBack`: it was taken for dead. */
-  | { readonly kind: 'added'; readonly member: Member; readonly protocol: number; readonly isBack: boolean }
+  | { readonly kind: 'added'; readonly member: Member; readonly isBack: boolean }
   | { readonly kind: 'disappeared'; readonly member: Member; readonly reason: DisappearedReason }
 
 /** What bounds the table. All durations in milliseconds. */

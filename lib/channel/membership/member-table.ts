@@ -272,7 +272,7 @@ export class MemberTable {
   }
 
   #welcomed(endpoint: Endpoint, welcome: Extract<DialOutcome, { kind: 'welcome' }>, nowMs: number): boolean {
-    const { member, incarnation, protocol = 1 } = welcome
+    const { member, incarnation } = welcome
     const former = this.#remembered.get(member.id)
     if (former && former.standing !== 'absent') {
       this.counts.membersRefused++
@@ -300,7 +300,7 @@ export class MemberTable {
     const resumed = Math.max(incarnation, former?.incarnation ?? 0)
     this.#entries.set(member.id, memberEntry(member, resumed, former?.count ?? 0, nowMs))
     this.#sorted = undefined
-    this.#emit({ kind: 'added', member, protocol, isBack: former !== undefined })
+    this.#emit({ kind: 'added', member, isBack: former !== undefined })
     return true
   }
 

@@ -2,7 +2,7 @@ import { Emitter } from '../../base/emitter.js'
 import { InvalidOptionError } from '../../base/errors.js'
 import { ListenerGuard } from '../../base/listener-guard.js'
 import { onAbort } from '../../base/on-abort.js'
-import { warnOfUnknown } from '../../base/options.js'
+import { refuseUnknown } from '../../base/options.js'
 import { Warnings } from '../../base/warnings.js'
 import type { Member } from '../membership/member.js'
 import { decodeValue, encodeValue } from '../wire/value-codec.js'
@@ -128,7 +128,7 @@ export class PubSub<T = unknown> extends Emitter<PubSubEvents> {
   ): () => void {
     checkSubject(subject)
     if (typeof listener !== 'function') throw new InvalidOptionError('listener', 'a function', listener)
-    warnOfUnknown(options, ['signal'])
+    refuseUnknown(options, ['signal'])
     const { signal } = options
     const subscription = { listener }
     const all = this.#subjects.get(subject) ?? new Set()

@@ -18,21 +18,13 @@ interface Name {
   readonly pubsubs: Set<PubSub>
 }
 
-const ofChannels = new WeakMap<object, PubSubs>()
-
-/** The pub/sub names of a channel, for the administration. They are no part of what applications see. */
-export function pubsubsOf(channel: object): PubSubs | undefined {
-  return ofChannels.get(channel)
-}
-
 /** The pub/sub names of one channel. A stream stays until the channel stops, because members number their batches only once. */
 export class PubSubs {
   readonly #deps: PubSubsDeps
   readonly #names = new Map<string, Name>()
 
-  constructor(channel: object, deps: PubSubsDeps) {
+  constructor(deps: PubSubsDeps) {
     this.#deps = deps
-    ofChannels.set(channel, this)
   }
 
   /** The limit of the buffers. Undefined until a name is opened. */

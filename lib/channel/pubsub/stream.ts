@@ -104,7 +104,7 @@ export class Stream implements StreamLink {
       clock,
       limit,
       openedAgoMs: () => this.#opened.agoMs(clock.monotonic()),
-      incomingOf: id => (id === this.local.id || this.#topic.silentMs?.(id) ? undefined : this.#incomingOf(id)),
+      incomingOf: id => (id === this.local.id || this.#topic.group.silent.has(id) ? undefined : this.#incomingOf(id)),
       deliver: (batch, from) => this.#deliver(batch, from),
     })
     const isBusy = (): boolean => this.#unconfirmed().length > 0

@@ -30,6 +30,7 @@ export class RpcError extends TribelineError {
   /** What the handler threw. Undefined for any other `reason`. */
   declare cause?: Error & { code?: string | number; status?: number }
 
+  /** @internal */
   constructor(failure: RpcMissing | { readonly member: Member; readonly error: string }, details: object = {}) {
     const what =
       'error' in failure

@@ -10,6 +10,7 @@ export const SET_SECRET =
   'Set its environment variable, such as CLUSTER_SECRET, to the output of "openssl rand -base64 32"'
 /** A secret in base64 can begin with `//`, but has no space. */
 const COMMENT = /^\s*#.*|^\s*(\/\/|;)(\S*\s+[^\s#].*|\s.*|\s*)$|\s#\s.*/
+const CONTROL_CHARACTER = /[^\P{Cc}\s]/u
 const PRIVATE_KEY = /^-----BEGIN [A-Z ]*PRIVATE KEY-----\n.{16}/
 /** What is long enough for a secret, but is public or was meant otherwise. */
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
@@ -91,7 +92,7 @@ function inVariable(value: string): string[] {
 /** The secrets in the bytes of a file. `where` names it in errors. */
 export function secretsInFile(bytes: Uint8Array, where: string): string[] {
   const text = fileText(bytes)
-  if (text !== undefined) return inText(text, where)
+  if (text !== undefined && !CONTROL_CHARACTER.test(text)) return inText(text, where)
   throw new InvalidOptionError(
     'secret',
     `text, as "openssl rand -base64 32" writes it. Check ${where}`,

@@ -15,9 +15,9 @@ export interface SecurityOptions {
    * A string is used exactly as it is, and its trimmed form is accepted too. `readSecrets` reads files and variables.
    *
    * To change it, restart the members one by one with `[old, new]`, then with `[new, old]`, then with `[new]`: the first
-   * encrypts, and all are accepted.
+   * encrypts, and all are accepted. Bytes are read as a file of secrets.
    */
-  readonly secret?: string | readonly string[] | undefined
+  readonly secret?: string | readonly string[] | Uint8Array | undefined
   /**
    * Certificates for the connections instead of the secret: `key`, `cert` and `ca`, each a file name or PEM text. Everybody
    * with a certificate of this authority can become a member. Renewed files are used without a restart.

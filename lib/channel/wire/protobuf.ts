@@ -44,7 +44,7 @@ class BoundedReader extends protobuf.BufferReader {
     return { low: this.fixed32(), high: this.fixed32() } as protobuf.Long
   }
 
-  /** Bytes that are not UTF-8 become U+FFFD, as in earlier releases. */
+  /** Bytes that are not UTF-8 become U+FFFD. */
   override stringVerify(): string {
     return this.string()
   }

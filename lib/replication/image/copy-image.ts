@@ -28,18 +28,15 @@ export interface DerivedTables {
   image(image: TableImage): void
 }
 
-/** By replica. Set them before its first message. Without them, it neither sends nor takes images. */
-export const derivedTables: WeakMap<object, DerivedTables> = new WeakMap()
-
 /** Saves a whole copy as an image, or loads one into an empty copy. */
 export class CopyImage {
-  readonly #replica: object
+  /** Set them before the first message. Without them, the copy neither sends nor takes images. */
+  tables: DerivedTables | undefined
   readonly #copy: LocalCopy
   readonly #merger: Merger
   readonly #expiry: Expiry
 
-  constructor(replica: object, copy: LocalCopy, merger: Merger, expiry: Expiry) {
-    this.#replica = replica
+  constructor(copy: LocalCopy, merger: Merger, expiry: Expiry) {
     this.#copy = copy
     this.#merger = merger
     this.#expiry = expiry
@@ -49,7 +46,7 @@ export class CopyImage {
   get layout(): string {
     const { granularityMinMs, granularityMaxMs, touchFlushMs, expirySlackMs } = this.#copy.options
     return [
-      this.#tables?.release,
+      this.tables?.release,
       LAYOUT,
       BYTE_ORDER,
       granularityMinMs,
@@ -59,17 +56,17 @@ export class CopyImage {
   }
 
   obstacle(role: 'donor' | 'receiver'): Obstacle | undefined {
-    if (this.#tables === undefined) return 'partitions'
-    return this.#copy.mayPassivate ? 'passivation' : this.#tables.obstacle(role)
+    if (this.tables === undefined) return 'partitions'
+    return this.#copy.mayPassivate ? 'passivation' : this.tables.obstacle(role)
   }
 
   get queueBytes(): number {
-    return this.#tables?.queueBytes ?? 0
+    return this.tables?.queueBytes ?? 0
   }
 
   /** Whether records may use this much memory. */
   fits(bytes: number): boolean {
-    return bytes <= (this.#tables?.bytesMax ?? 0)
+    return bytes <= (this.tables?.bytesMax ?? 0)
   }
 
   /** The image is only valid if all records are packed. Without `memory`, it shows how much of that is needed. */
@@ -120,10 +117,6 @@ export class CopyImage {
     this.#copy.donorSeen = undefined
   }
 
-  get #tables(): DerivedTables | undefined {
-    return derivedTables.get(this.#replica)
-  }
-
   #pass(image: TableImage): void {
     const { tombstones } = this.#copy
     this.#copy.image(image)
@@ -138,7 +131,7 @@ export class CopyImage {
       for (const [at, key] of keys.entries())
         this.#merger.takeTombstone(key, { origin: origins[at]!, seq: seqs[at]! }, true)
     })
-    this.#tables?.image(image)
+    this.tables?.image(image)
   }
 
   /** If the image is discarded later, its entries stay in the timer wheel, which skips outdated ones. */

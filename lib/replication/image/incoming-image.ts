@@ -91,7 +91,7 @@ export class IncomingImage {
     this.#reader.slots = slots
     this.known = this.#uncheckedKnown
     // The time on the way counts as idle, or each deployment would extend the sessions. Clocks can differ, so the request bounds it.
-    const lateMs = Math.max(0, env.clusterTime() - (env.heartbeats?.clockLeadMs ?? 0) - clusterMs)
+    const lateMs = Math.max(0, env.clusterTime() - (env.clockLeadMs?.() ?? 0) - clusterMs)
     this.#shiftMs = Math.max(this.#askedAtMs, idleClock.now() - lateMs) - idleClockMs
     this.#recordBytes = recordBytes
   }

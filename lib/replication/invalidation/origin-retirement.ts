@@ -121,7 +121,7 @@ export class OriginRetirement {
 
   /** They are no peers, but may write at any time. */
   get #clients(): MemberId[] {
-    return this.#copy.env.heartbeats?.clients?.map(({ id }) => id) ?? []
+    return this.#copy.env.clients?.map(({ id }) => id) ?? []
   }
 
   #end(origin: MemberId, sinceMs: number): void {

@@ -28,7 +28,7 @@ export function isTime(wallMs: number, counter: number): boolean {
   return counter <= 65_535 && wallMs < 2 ** 48
 }
 
-/** The name of one delta: the id of the process that made it, and its number there, from 1. @internal */
+/** The name of one delta: the id of the process that made it, and its number there, from 1. */
 export interface Dot {
   readonly origin: MemberId
   readonly seq: number

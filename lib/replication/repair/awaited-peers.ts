@@ -46,7 +46,7 @@ export class AwaitedPeers {
     this.#copy = copy
     this.#peers = peers
     this.#listener = listener
-    this.#phase = copy.env.pollDiscovery === undefined ? 'over' : 'joining'
+    this.#phase = copy.env.group === undefined ? 'over' : 'joining'
   }
 
   /** Whether this member has started, and peers may have records that it has never seen. */
@@ -132,7 +132,7 @@ export class AwaitedPeers {
   get #isOverdue(): boolean {
     const { options, env } = this.#copy
     const timeoutMs = options.discoveryTimeoutMs
-    if (this.#waitedMs < timeoutMs * (env.heartbeats?.slowdown ?? 1)) return false
+    if (this.#waitedMs < timeoutMs * (env.group?.slowdown ?? 1)) return false
     return this.#waitedMs >= TIMEOUTS_MAX * timeoutMs || this.#copy.now() - this.#progressAtMs >= timeoutMs / 2
   }
 
@@ -152,7 +152,7 @@ export class AwaitedPeers {
       this.#own = []
       return []
     }
-    const own = [...(this.#copy.env.pollDiscovery?.() ?? [])]
+    const own = [...(this.#copy.env.group?.pollDiscovery() ?? [])]
     for (const { id, name, heard, ready, digest, awaitsSeconds } of this.#peers.present()) {
       if (!heard || (this.isAwaiting && ready && awaitsSeconds === 0 && !this.#hasMerged(id, digest))) own.push(name)
     }

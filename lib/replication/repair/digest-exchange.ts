@@ -62,7 +62,7 @@ export class DigestExchange {
 
   /** In a large group, a digest that nobody asked for has only the hash of the members. A receiver that knows others asks. */
   digestMessage(
-    listsMembers: boolean = this.#copy.env.heartbeats?.isLargeGroup !== true,
+    listsMembers: boolean = this.#copy.env.group?.isLargeGroup !== true,
   ): Extract<ReplicationMessage, { kind: 'digest' }> {
     const awaitsSeconds = this.#awaitedPeers.seconds
     const { journal, onDisk } = this.#copy
@@ -94,7 +94,6 @@ export class DigestExchange {
   /** The 21 bytes in each heartbeat: whether this member is ready, and hashes of its digest, records and known members. */
   advertise(): Uint8Array {
     const { startup, isBlockedByNameOnly } = this.#copy
-    // The reason has a byte of its own, because earlier releases know only three values for the first.
     const tail = startup === Startup.ready ? [] : isBlockedByNameOnly ? [startup, 1] : [startup]
     const bytes = new Uint8Array(ADVERT_BYTES + tail.length)
     bytes.set(tail, ADVERT_BYTES)
@@ -162,8 +161,7 @@ export class DigestExchange {
     peer.isInMemory = message.isInMemory === true
     peer.folder = message.folder ?? null
     peer.lacksFolder = message.lacksFolder === true
-    // Earlier releases do not say what their folder holds.
-    copy.onDisk = Math.max(copy.onDisk, message.onDisk ?? (message.folder ? OnDisk.any : OnDisk.nothing))
+    copy.onDisk = Math.max(copy.onDisk, message.onDisk ?? OnDisk.nothing)
     peer.membersHash = message.membersHash ?? peer.membersHash
     peer.awaitsSeconds = message.awaitsSeconds ?? 0
     peer.startup = message.startup ?? Startup.ready
@@ -202,7 +200,7 @@ export class DigestExchange {
     }
     if (message.hint === true) return deltas
     // Other members may lack the same deltas.
-    env.heartbeats?.endCalm?.()
+    env.group?.endCalm()
     if (!complete || ended) env.send([from], { kind: 'notKept' })
     else if (count > deltas.length) env.send([from], this.digestMessage())
     return deltas

@@ -7,6 +7,6 @@ export function digestRequest({ env }: LocalCopy, peers: Peers, round?: number):
   return {
     kind: 'askDigest',
     ...(round !== undefined && { round }),
-    ...(env.heartbeats?.isLargeGroup === true && { membersHash: peers.hash }),
+    ...(env.group?.isLargeGroup === true && { membersHash: peers.hash }),
   }
 }

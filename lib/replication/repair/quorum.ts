@@ -18,7 +18,7 @@ export interface QuorumRule {
   /** Whether a member counts. It is asked for this member, too. */
   counts(id: MemberId): boolean
   /** Called when the quorum is met after a time without it, and before anybody is told so. */
-  regained?(): void
+  regained(): void
 }
 
 /** A digest that a member made after `askedAtMs`. */
@@ -136,7 +136,7 @@ export class Quorum {
     const isEnough = ready && latest.length >= this.#needed(rule)
     const wasMet = now < this.#untilMs
     this.#untilMs = isEnough ? (latest.at(-1)?.[1] ?? now) + QUORUM_LEASE_MS : -Infinity
-    if (!wasMet && now < this.#untilMs) rule.regained?.()
+    if (!wasMet && now < this.#untilMs) rule.regained()
   }
 
   /** The members with the newest responses, as many as are needed. Fewer if there are too few. */

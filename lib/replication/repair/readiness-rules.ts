@@ -1,4 +1,4 @@
-import type { DiscoveryFailure } from '../../channel/topic.js'
+import type { DiscoveryFailure } from '../../channel/group-view.js'
 
 /** `unreachable`: the peer is running, but connections work in one direction at most. */
 export type Failure = Omit<DiscoveryFailure, 'reason'> & { readonly reason: DiscoveryFailure['reason'] | 'unreachable' }

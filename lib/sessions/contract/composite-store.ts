@@ -110,11 +110,11 @@ export class CompositeStore implements ReplicatedStore {
   }
 
   mayArrive(origin: string): boolean {
-    return this.#replicated.mayArrive?.(origin) ?? this.present(origin)
+    return this.#replicated.mayArrive(origin)
   }
 
   isEverywhere(key: RecordKey, dots: readonly Dot[]): boolean {
-    return this.#replicated.isEverywhere?.(key, dots) === true
+    return this.#replicated.isEverywhere(key, dots)
   }
 
   catchUp(dot: Dot, timeoutMs: number, done: (here: boolean) => void): void {

@@ -5,7 +5,6 @@ import type { RpcChannel, RpcHandler } from '../../channel/rpc/rpc-channel.js'
 import type { Topic, TopicListener } from '../../channel/topic.js'
 import type { TransferListener } from '../../replication/copy/local-copy.js'
 import { SharedLimits } from '../../replication/copy/shared-limits.js'
-import { derivedTables } from '../../replication/image/copy-image.js'
 import { HybridClock } from '../../replication/model/hybrid-clock.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from '../../replication/model/options.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
@@ -86,7 +85,7 @@ export class ReplicatedRecords {
   /** Lets the replica send and take images; see `DerivedTables`. @internal */
   useImages(settings: { release: string; bytesMax: number; queueBytes: number }, throwsOnShortfall: boolean): void {
     const listeners = this.#listeners
-    derivedTables.set(this.scope.replica, {
+    this.scope.replica.image.tables = {
       ...settings,
       image: image => listeners.image(image),
       obstacle: role => {
@@ -98,7 +97,7 @@ export class ReplicatedRecords {
         if (throwsOnShortfall) return 'shortfall'
         return listeners.needEach ? 'listener' : undefined
       },
-    })
+    }
   }
 
   /** Adds a listener for every change of `store`. Returns a function that removes it. */

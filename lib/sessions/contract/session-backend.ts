@@ -20,7 +20,6 @@ import type { Topology } from './topology.js'
  * - `stale`: the store has a copy that may be shown, but that may lack changes.
  * - `absent`: there is no such session.
  * - `unavailable`: this member cannot tell whether it exists. It must not be shown, and no new session may replace it.
- * @internal
  */
 export type SessionState = 'current' | 'stale' | 'absent' | 'unavailable'
 
@@ -102,9 +101,9 @@ export interface BackendContext {
   /** The record in the store that has this session id. */
   keyOf(id: string): RecordKey | undefined
   /** Call it if `regenerate` ends a record that had ended for good before. Then the new session ends too. */
-  endedBefore?(key: RecordKey, attributes: AttributeWrites): void
+  endedBefore(key: RecordKey, attributes: AttributeWrites): void
   /** Call it if a session is ended by its id. Requests on other members may still use their cached copies. */
-  endedById?(id: string): void
+  endedById(id: string): void
   /** The cluster's options `sessions`. */
   readonly sessions: {
     readonly copies: number | 'all'

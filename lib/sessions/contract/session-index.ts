@@ -37,7 +37,7 @@ export interface SessionSummary {
   readonly stamp: Stamp
   /** The time and policy of its login; see `decodeLogin`. */
   readonly note: Uint8Array | undefined
-  /** The digest of the id that its login has replaced. Members up to 0.8.0 neither send nor read it. */
+  /** The digest of the id that its login has replaced. */
   readonly formerId?: string | undefined
   readonly createdAt: number
   readonly idleMs: number
@@ -73,7 +73,7 @@ export interface SessionIndex {
    * divided by the number of names.
    */
   byPrincipal(names: readonly string[]): Promise<Page<readonly SessionSummary[]>>
-  /** As {@link byPrincipal}, without asking the members that are known to be unresponsive. @internal */
+  /** As {@link byPrincipal}, without asking the members that are known to be unresponsive. */
   atResponsive?(names: readonly string[]): Promise<Page<readonly SessionSummary[]>>
   /** Principals in the order of their names. The cursor is the last name of a page. */
   principals(query: PageQuery): Promise<Page<PrincipalCount>>

@@ -66,7 +66,7 @@ export interface ForeignStatus {
   readonly problem: string | undefined
 }
 
-/** The session cookie of another product. @internal */
+/** The session cookie of another product. */
 export interface ForeignCookie {
   readonly name: string
   readonly path: string
@@ -76,17 +76,14 @@ export interface ForeignCookie {
 }
 
 /** How a member reaches the store outside of the members. */
-export interface ExternalStatus {
+export interface DatabaseStatus {
   /** Why some or all sessions cannot be read or written. Undefined: all is well. */
   readonly problem: string | undefined
   /** Sessions with changes that the store has not confirmed. */
   readonly pending: number
   /** Whether the store reports changes, so that reads need no round trip. */
   readonly isTracked: boolean
-}
-
-/** The same, with the name of the store. */
-export interface DatabaseStatus extends ExternalStatus {
+  /** The name of the store. */
   readonly product: string
 }
 

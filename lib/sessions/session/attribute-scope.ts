@@ -2,7 +2,7 @@ import { InvalidOptionError } from '../../base/errors.js'
 
 /** Attributes whose stored name begins with this belong to this library. Applications do not see them. */
 export const RESERVED_PREFIX = '\u0000'
-/** Prefix of attributes that belong to one application. Older members treat such attributes as reserved. */
+/** Prefix of attributes that belong to one application. */
 const APPLICATION_PREFIX = '\u0000@'
 
 /** Lets several applications use one session without overwriting each other's attributes. */
@@ -19,7 +19,6 @@ export interface AttributeScopeOptions {
 /**
  * Translates the attribute names of one application to stored names, and back. So applications that use one session
  * have a namespace each, beside the attributes that they share.
- * @internal
  */
 export class AttributeScope {
   /** All attributes that belong to no application. */

@@ -82,9 +82,7 @@ export interface CommitOptions
 }
 
 /** The names of the options of one write, with `why` of an invalidation. */
-export const COMMIT_NAMES: readonly string[] = 'storeEmpty ack copies ackTimeoutMs detect merge why isCleanup'.split(
-  ' ',
-)
+export const COMMIT_NAMES: readonly string[] = 'storeEmpty ack copies ackTimeoutMs detect merge why'.split(' ')
 
 /** Options that the middleware, a store or a single commit can override. */
 type OverridableOptions = Required<
@@ -102,7 +100,7 @@ const OVERRIDABLE_RULES: RulesOf<OverridableOptions> = {
 
 const RULES: RulesOf<Required<DeltaManagerOptions>> = {
   ...OVERRIDABLE_RULES,
-  // Programs that read the options know only these values. Whoever sets another one knows it.
+  // The layers below know no `stored`. `Receipts` translates it.
   ack: OVERRIDABLE_RULES.ack as OptionRule<AckMode>,
   maxInactiveInterval: custom(
     1_800,

@@ -1,24 +1,5 @@
-/** The only place that says whether the end of a session is a logout. */
-import { processWide } from '../../base/library-copies.js'
+/** The only place that says whether a request is a logout. */
 import type { Session } from './session.js'
-
-/**
- * What the end of a session means. `replaced`: a new one takes its place, as in `regenerate`. `continued`: that one also keeps its
- * attributes and its lineage. Only the response shows whether one of these two was a logout after all; see {@link isLogoutRequest}.
- */
-export type EndKind = 'logout' | 'replaced' | 'continued'
-
-const kinds = processWide('endKinds', () => new WeakMap<Session, EndKind>())
-
-/** Call it before a view is ended. */
-export function markEnd(view: Session, kind: EndKind): void {
-  kinds.set(view, kind)
-}
-
-/** See {@link EndKind}. */
-export function endKindOf(view: Session): EndKind {
-  return kinds.get(view) ?? 'logout'
-}
 
 /** What a request has done with its session, when it responds. */
 export interface RequestOutcome {

@@ -24,3 +24,11 @@ export function noCounts(): SessionCounters {
     localDropped: 0,
   }
 }
+
+/** The requests that did not get a current session, in all middleware and stores of one member. */
+export interface RequestOutcomes {
+  /** Requests that failed with status 503, by cause. `full` also counts those that went on without their empty session. */
+  readonly unavailable: Record<string, number>
+  /** Requests that were served with a session that may be out of date. */
+  stale: number
+}

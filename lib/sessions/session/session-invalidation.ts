@@ -11,7 +11,7 @@ export const CONTINUED = '\u0000continued'
 /** For how long an end still reaches the sessions of members that return after a disconnection: one day. */
 export const REVOCATION_SECONDS = 86_400
 
-/** Reasons that a caller of `invalidate` can give; see {@link SessionWhy}. @internal */
+/** Reasons that a caller of `invalidate` can give; see {@link SessionWhy}. */
 export type ToldWhy = 'logout' | 'limit' | 'forced' | 'signOff' | 'expired'
 
 const REASONS: readonly ToldWhy[] = ['logout', 'limit', 'forced', 'signOff', 'expired']
@@ -25,7 +25,7 @@ const REASONS: readonly ToldWhy[] = ['logout', 'limit', 'forced', 'signOff', 'ex
  * - `signOff`: the sign-on that it belonged to has ended.
  * - `expired`: it was unused for too long, or reached its `maxLifetime`.
  * - `unknown`: no reason was given. This is so for sessions without a principal, for those that a login with the same sign-on has
- *   replaced, for those that an older version ended, and for those that ended while this member was disconnected.
+ *   replaced, and for those that ended while this member was disconnected.
  */
 export type SessionWhy = ToldWhy | 'unknown'
 
@@ -37,12 +37,24 @@ const BYTES: ReadonlyMap<ToldWhy, AttributeWrites> = new Map(
 export interface InvalidateOptions extends CommitOptions {
   /** The reason, which all members learn. Default: `logout` if the session has a principal, otherwise none. */
   readonly why?: ToldWhy
-  /** Whether the end is one of many, or of a session that no client has got. It does not wait as a logout does. @internal */
+}
+
+/**
+ * What the end of a session means. `replaced`: a new one takes its place, as in `regenerate`. `continued`: that one also keeps its
+ * attributes and its lineage. Only the response shows whether one of these two was a logout after all; see `isLogoutRequest`.
+ */
+export type EndKind = 'logout' | 'replaced' | 'continued'
+
+/** What only the library itself says about the end of a session. */
+export interface EndTerms {
+  /** Whether the session's sign-on ends too. */
+  readonly endsSignOn?: boolean
+  /** Whether the end is one of many, or of a session that no client has got. It does not wait as a logout does. */
   readonly isCleanup?: boolean
 }
 
-/** See {@link InvalidateOptions.isCleanup}. */
-export const CLEANUP: InvalidateOptions = { isCleanup: true }
+/** See {@link EndTerms.isCleanup}. */
+export const CLEANUP: EndTerms = { isCleanup: true }
 
 /** Whether an end for this reason also ends what `regenerate` has made of the session. */
 export function endsLineage(why: string): boolean {

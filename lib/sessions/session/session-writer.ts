@@ -1,8 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { SmallMap } from '../../base/collections/small-map.js'
 import { SessionOvertakenError } from '../../base/errors.js'
-import { warnOfUnknown } from '../../base/options.js'
-import { traceWait } from '../../base/trace.js'
+import { refuseUnknown } from '../../base/options.js'
 import type { SendReceipt } from '../../channel/topic.js'
 import type { DeltaWrites } from '../../replication/model/delta.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
@@ -11,10 +10,8 @@ import type { Freshness } from '../../replication/repair/stall-fence.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'
 import type { AckLatency } from './ack-latency.js'
 import { isAttribute } from './attribute-scope.js'
-import type { CleanCommits } from './clean-commits.js'
 import { COMMIT_NAMES, type CommitOptions, checkOverride, type DeltaManagerOptions } from './delta-manager-options.js'
 import { debug, traceCommit } from './diagnostics.js'
-import { endKindOf } from './end-kind.js'
 import type { IdHistory } from './ids/id-history.js'
 import { LargeAttributes } from './large-attributes.js'
 import type { LocalAttributes } from './local-attributes.js'
@@ -28,23 +25,22 @@ import { type IdChange, PUBLIC_ID, type Session } from './session.js'
 import type { SessionCodec } from './session-codec.js'
 import type { SessionCounters } from './session-counters.js'
 import type { SessionDirectory } from './session-directory.js'
-import { CONTINUED, endsLineage, type InvalidateOptions, invalidationWrites, WHY } from './session-invalidation.js'
-import { isSuccessor, type SessionRoom } from './session-room.js'
+import type { EndTerms } from './session-invalidation.js'
+import { CONTINUED, type InvalidateOptions, invalidationWrites, WHY } from './session-invalidation.js'
+import type { SessionRoom } from './session-room.js'
 import { userOf } from './session-signals.js'
-import { ignorable, unavailable } from './temporary.js'
-import type { UnstoredEnds } from './unstored-ends.js'
+import { unavailable } from './temporary.js'
 
 interface SessionWriterDeps {
   readonly store: RecordStore
-  readonly freshness: Freshness | undefined
+  readonly freshness: Freshness
   readonly codec: SessionCodec
   readonly options: Required<DeltaManagerOptions>
   readonly copiesMax: number | undefined
   readonly stored: StoredReceipt | undefined
-  readonly unstored: () => UnstoredEnds | undefined
-  readonly logouts: () => Logouts | undefined
+  readonly logouts: Logouts
   readonly room: SessionRoom | undefined
-  readonly history: IdHistory | undefined
+  readonly history: IdHistory
   /** See `ReceiptDeps`. */
   readonly needsCopies: boolean
   readonly latency: AckLatency | undefined
@@ -82,7 +78,7 @@ export class SessionWriter {
   }
 
   commit(session: Session, options: CommitOptions): Promise<SendReceipt> | undefined {
-    warnOfUnknown(options, COMMIT_NAMES)
+    refuseUnknown(options, COMMIT_NAMES)
     if (session.isInvalidated) return undefined
     if (session.isReadOnly) return this.#unchanged()
     checkOverride('detect', options.detect)
@@ -92,43 +88,27 @@ export class SessionWriter {
     return this.#commit(session, key, options)
   }
 
-  readonly cleanCommits: CleanCommits = {
-    maySkip: ({ detect = this.#deps.options.detect }) => detect !== 'get' && detect !== 'all',
-    count: () => this.#unchanged(),
-  }
-
-  invalidate(session: Session, options: InvalidateOptions): Promise<SendReceipt> | undefined {
-    warnOfUnknown(options, COMMIT_NAMES)
+  invalidate(session: Session, options: InvalidateOptions, terms: EndTerms): Promise<SendReceipt> | undefined {
+    refuseUnknown(options, COMMIT_NAMES)
     const { key } = session
     if (key === undefined) return undefined
     const hadUser = session.principal !== undefined || session.reserved(WHY) !== undefined
     const why = options.why ?? (hadUser ? 'logout' : undefined)
     const told = invalidationWrites(why)
-    const { directory, history, store } = this.#deps
-    const kind = endKindOf(session)
-    const last = kind === 'continued' ? new Map([...(told ?? []), [CONTINUED, Uint8Array.of(1)]]) : told
+    const { directory, logouts, store } = this.#deps
+    const last = session.endKind === 'continued' ? new Map([...(told ?? []), [CONTINUED, Uint8Array.of(1)]]) : told
     const send = this.#sending(session, options)
     // Other records with the same id are hidden behind this one. They must end too, or one of them would appear now.
     const rivals = directory.index.shows(key)
       ? directory.index.claimants(session.id).filter(other => other !== key)
       : []
     for (const rival of rivals) store.invalidate(rival)
-    const isDeliberate = endsLineage(why ?? 'unknown')
-    const logouts = options.isCleanup === true || !isDeliberate ? undefined : this.#deps.logouts()
-    const spares = why === 'forced' ? undefined : logouts?.endSpares(session, kind === 'logout')
-    const end = (): Promise<SendReceipt> | undefined => this.#sent(session, store.invalidate(key, send, last), send)
-    if (!isDeliberate) return end()
-    history?.end(session)
-    const unstored = this.#deps.unstored()
-    const receipt = unstored === undefined ? end() : unstored.run(session.id, kind === 'logout', end)
-    // Passport removes the user before it calls `regenerate`, and that write has waited already.
-    const hasWaited = kind !== 'logout' && session.reserved(WHY) !== undefined
-    if (!hasWaited) logouts?.note(session, send)
-    return kind === 'logout' ? asLogout(receipt, session, send, logouts, spares) : receipt
+    const write = (): Promise<SendReceipt> | undefined => this.#sent(session, store.invalidate(key, send, last), send)
+    return logouts.endSession(session, why, terms, send, write)
   }
 
   changeId(session: Session, { id, writes }: IdChange, options: CommitOptions): Promise<SendReceipt> | undefined {
-    warnOfUnknown(options, COMMIT_NAMES)
+    refuseUnknown(options, COMMIT_NAMES)
     const { key } = session
     if (key === undefined || writes.size === 0) {
       session.renamed(id)
@@ -136,7 +116,7 @@ export class SessionWriter {
     }
     const send = this.#sending(session, options)
     const receipt = this.#sent(session, this.#deps.store.write(key, writes, send), send)
-    this.#deps.history?.renames(session, id)
+    this.#deps.history.renames(session, id)
     session.renamed(id)
     return receipt
   }
@@ -153,7 +133,7 @@ export class SessionWriter {
     if (options.storeEmpty !== true && isEmpty) return this.#unchanged()
     const all: DeltaWrites = new SmallMap([...writes, [PUBLIC_ID, Buffer.from(session.id)] as const])
     const send = this.#sending(session, options)
-    if (!isSuccessor(session)) this.#deps.room?.claim(session.id, all)
+    if (!session.isSuccessor) this.#deps.room?.claim(session.id, all)
     const issued = this.#deps.store.create(all, send)
     this.#stored(session, issued.key, all)
     this.#large.check(writes, delta.scope)
@@ -165,30 +145,38 @@ export class SessionWriter {
     const { freshness, local, options: defaults, store } = this.#deps
     const merge = options.merge ?? defaults.merge
     const detect = options.detect ?? defaults.detect
-    const hasPaused = freshness !== undefined && session.epoch !== freshness.epoch
+    const hasPaused = session.epoch !== freshness.epoch
     const overtakable = hasPaused || store.isOld?.(key) === true
     const isPlain = merge === 'attribute' && !overtakable
     const pending = delta.writes(detect)
     const merged: Merged = isPlain ? { writes: pending } : this.#merged(session, key, pending, merge, overtakable)
-    const { writes, values } = merged
+    const { writes } = merged
     if (writes.size === 0) {
       if (delta.kept !== undefined && !store.has(key)) return this.#discarded(session, delta.kept.keys())
       if (delta.kept !== undefined || local.size > 0) this.#stored(session, key, writes)
       return this.#unchanged()
     }
     const send = this.#sending(session, options)
-    const logouts = writes.get(WHY) === undefined ? undefined : this.#deps.logouts()
-    const spares = logouts?.endSpares(session, true)
+    if (writes.get(WHY) === undefined) return this.#write(session, key, merged, send)
+    return this.#deps.logouts.removeUser(session, send, () => this.#write(session, key, merged, send))
+  }
+
+  #write(
+    session: Session,
+    key: RecordKey,
+    { writes, values }: Merged,
+    send: PendingReceipt<Session>,
+  ): Promise<SendReceipt> | undefined {
+    const { pendingDelta: delta } = session
+    const { store } = this.#deps
     const issued = store.write(key, writes, send)
     if (issued === undefined) return this.#sent(session, issued, send) ?? this.#discarded(session, writes.keys())
     const former = writes.has(PRINCIPAL) ? userOf(delta.base(PRINCIPAL)) : undefined
-    if (former !== undefined && former !== userOf(writes.get(PRINCIPAL))) this.#deps.history?.userLeft(key, former)
+    if (former !== undefined && former !== userOf(writes.get(PRINCIPAL))) this.#deps.history.userLeft(key, former)
     if (values !== undefined) for (const [stored, value] of values) delta.adopt(stored, value)
     this.#stored(session, key, writes)
     this.#large.check(writes, delta.scope)
-    const receipt = this.#sent(session, issued, send)
-    logouts?.note(session, send)
-    return asLogout(receipt, session, send, logouts, spares)
+    return this.#sent(session, issued, send)
   }
 
   /** Applies the merge strategy: returns what to write, considering what other requests have written. */
@@ -257,20 +245,6 @@ export class SessionWriter {
     if (debug.enabled) debug('write of %d bytes sent (ack: %s, copies: %s)', issued.bytes, send.ack, send.copies)
     return traceCommit(send.promise(), issued.bytes)
   }
-}
-
-/** The same receipt, once the other members have the logout, and its spare sessions have ended. */
-function asLogout(
-  receipt: Promise<SendReceipt> | undefined,
-  { id }: Session,
-  { ack }: PendingReceipt<Session>,
-  logouts: Logouts | undefined,
-  spares: Promise<unknown> | undefined,
-): Promise<SendReceipt> | undefined {
-  if (receipt === undefined || logouts === undefined || ack === 'none') return receipt
-  const owners = logouts.wait(id)
-  if (owners === undefined && spares === undefined) return receipt
-  return ignorable(receipt.finally(() => Promise.all([owners, traceWait('confirmation', spares)])))
 }
 
 function debugShortfall({ applied, wanted, faulty }: SendReceipt, isLost: boolean): void {

@@ -9,7 +9,7 @@ const STATE_FIELDS = 4
 /** A hit has the place of its kind in this list. 0 stands for an aligned window. */
 const KINDS = [undefined, 'get', 'add', 'set', 'delete'] as const
 const IS_ALIGNED = 8
-/** In place of the length of a block, in a hit without a limit. Members up to 0.6.0 do not read that field then. */
+/** In place of the length of a block, in a hit without a limit. */
 const STOPS_AT_ZERO = 1
 
 /** One call that a member asks the owner of its key to count. */

@@ -36,7 +36,7 @@ export function keysOf(given: DeployKey, type: 'public' | 'private', option: str
 /** Takes any line ends and indentation, also `\n` as two characters, which is usual in variables of the environment. */
 function parse(bytes: Buffer): KeyObject[] {
   const text = fileText(bytes)?.replace(/\\[rn]/g, '\n')
-  if (text === undefined) return [fromDer(bytes)]
+  if (text === undefined || text.includes('\0')) return [fromDer(bytes)]
   const blocks = [...text.matchAll(BLOCKS)]
   if (blocks.length === 0) return [fromDer(Buffer.from(text, 'base64'))]
   return blocks.map(([whole, label, body = '', sshLine]) => {

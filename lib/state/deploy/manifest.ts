@@ -25,6 +25,7 @@ export interface Manifest {
 
 /** A file is not deployed, and will not be as long as it stays the same. */
 export class DeployRefusedError extends TribelineError {
+  /** @internal */
   constructor(why: string) {
     super('DEPLOY_REFUSED', why)
   }

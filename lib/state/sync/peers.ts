@@ -81,7 +81,7 @@ export class Peers {
   }
 
   isSilent(id: MemberId): boolean {
-    return (this.#deps.link.topic.silentMs?.(id) ?? 0) > 0
+    return this.#deps.link.topic.group.silent.has(id)
   }
 
   /** Tells a member this copy's state, and asks for its own, unless it was asked within `pauseMs`. */
@@ -114,8 +114,8 @@ export class Peers {
    * ring of their own, and each asks the next until that one is known to have the writes in `seen`.
    */
   askNeighbour(seen: VersionVector): void {
-    const { isOnRing, local } = this.#deps.link.topic
-    if (this.#lacking.size === 0 || isOnRing !== true) return
+    const { group, local } = this.#deps.link.topic
+    if (this.#lacking.size === 0 || !group.isOnRing) return
     const ids = [...this.hosts.keys()].filter(id => !this.isSilent(id)).sort()
     const next = this.hosts.get(ids.find(id => id > local.id) ?? ids[0] ?? '')
     if (next?.state.seen.covers(seen) === false) this.ask(next.member, ASK_NEIGHBOUR_MS)
@@ -124,7 +124,7 @@ export class Peers {
   /** Notes the state of a member. `round`: only with a response. Undefined if this copy cannot send to the member. */
   heard({ id }: Member, state: CopyState, round?: number): Peer | undefined {
     const { topic } = this.#deps.link
-    const client = topic.local.isClient === true ? undefined : topic.clients?.find(one => one.id === id)
+    const client = topic.local.isClient === true ? undefined : topic.clients.find(one => one.id === id)
     const member = this.members.get(id) ?? client
     if (member === undefined) return undefined
     const peer = this.get(id) ?? { member, state }

@@ -122,7 +122,7 @@ export class Repair {
     this.counts.pulls++
     debt.lastPull = id
     debt.mustCompare = false
-    const dueMs = nowMs + FIRST_CHUNK_MS * (link.topic.slowdown ?? 1)
+    const dueMs = nowMs + FIRST_CHUNK_MS * link.topic.group.slowdown
     this.#pull = { id, from, intake: new Intake(table), isComparison, isFull: false, dueMs }
     link.tell(from.member.id, { kind: 'pull', id, ...wanted })
   }

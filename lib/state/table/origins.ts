@@ -7,7 +7,7 @@ export const ORIGINS_MAX = 2_048
 /** A writer takes a new origin once there are so many newer ones, which is long before its own can be closed. */
 const NEWER_MAX = ORIGINS_MAX / 4
 const PERIOD_MIN_MS = 60_000
-/** The end of the id of an origin that never deletes. To earlier releases, it is an id like any other. */
+/** The end of the id of an origin that never deletes. */
 const NEVER_DELETES = '00000000'
 
 /** Whether the writes of an origin may include deletes. Evictions and expiries are none. */

@@ -15,9 +15,9 @@ export interface Chunk {
   /** Whether the donor also lists the rows that the receiver has seen. Their values may be left out. */
   readonly isFull: boolean
   readonly rows: Buffer
-  /** Only in the first full chunk for a peer: the donor's `Table.deletes`. Releases up to 0.5.0 omit it. */
+  /** Only in the first full chunk for a peer: the donor's `Table.deletes`. */
   readonly deletes?: VersionVector
-  /** Only in the last chunk: the vectors of the donor, and its `lastTime` unless it is of an earlier release. */
+  /** Only in the last chunk: the vectors of the donor, and its `lastTime`. */
   readonly last?:
     | { readonly seen: VersionVector; readonly forgotten: VersionVector; readonly time?: number }
     | undefined

@@ -1,4 +1,3 @@
-export type { AjpCounters } from './ajp-connection.js'
 export type { AjpInfo } from './ajp-info.js'
 export type { AjpServer, AjpServerOptions, AjpStats } from './ajp-server.js'
 export { createAjpServer } from './ajp-server.js'

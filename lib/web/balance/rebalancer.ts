@@ -1,12 +1,13 @@
 import { Emitter } from '../../base/emitter.js'
 import { ListenerGuard } from '../../base/listener-guard.js'
-import { queueOf } from '../../base/load/member-load.js'
+import type { RequestQueue } from '../../base/load/request-queue.js'
 import type { Listener, Runtime, Timer, WaitMeter } from '../../base/runtime/runtime.js'
 import { Scheduler } from '../../base/runtime/scheduler.js'
 import { untilTick } from '../../base/runtime/tick.js'
 import { Warnings, warn } from '../../base/warnings.js'
+import type { Channel } from '../../channel/channel.js'
 import type { Member, MemberId } from '../../channel/membership/member.js'
-import type { Topic, TopicListener } from '../../channel/topic.js'
+import type { Topic } from '../../channel/topic.js'
 import { serveAgent } from './agent.js'
 import { Clients } from './clients.js'
 import {
@@ -34,7 +35,8 @@ const BACK =
 interface BalanceHost {
   readonly name: string
   readonly state: string
-  readonly channel: { topic(name: string, listener: TopicListener): Topic }
+  readonly channel: Channel
+  readonly requestQueue: RequestQueue | undefined
   on(event: 'stateChanged', listener: () => void): unknown
 }
 
@@ -70,7 +72,7 @@ export interface RebalanceEvents {
 
 /** Moves clients between the members, so that each has its share; see the option `rebalance`. */
 export class Rebalancer extends Emitter<RebalanceEvents> {
-  /** Whether clients are sent elsewhere by a redirect, and not by the cookie of a response. */
+  /** Whether clients are sent elsewhere by a redirect, and not by the cookie of a response. @internal */
   readonly redirects: boolean
   readonly #guard: ListenerGuard<RebalanceEvents> = new ListenerGuard(this)
   readonly #host: BalanceHost
@@ -215,7 +217,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
 
   #hasNews(): boolean {
     // In a small group, each plan can rest on the latest status of all members.
-    if (this.#topic.isLargeGroup !== true) return true
+    if (!this.#topic.group.isLargeGroup) return true
     const status = this.#status()
     if (this.#sentToAll !== undefined && !isNews(status, this.#sentToAll)) return false
     this.#sentToAll = status
@@ -224,7 +226,7 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
 
   #round(): void {
     const nowMs = this.#now()
-    if (this.#wait !== undefined) this.#spare.note(this.#wait.read() + (queueOf(this.#host)?.waitMs ?? 0), nowMs)
+    if (this.#wait !== undefined) this.#spare.note(this.#wait.read() + (this.#host.requestQueue?.waitMs ?? 0), nowMs)
     this.#judge()
     this.#plan()
     void this.#openAgent()

@@ -3,7 +3,6 @@ import type * as theirs from 'express-session'
 import { type SessionHandler as OurSessionHandler, sessionOf } from './adapters/node.js'
 import { expressSession, upgradeSession } from './drop-in/middleware.js'
 import type { ExpressSessionOptions, CookieOptions as OurCookieOptions } from './drop-in/options.js'
-import type { WithLazyCluster } from './requests/admit/after-start.js'
 
 /** The base class for `migrate.store`, also available as `session.Store`. */
 export const Store: typeof EventEmitter = EventEmitter
@@ -22,7 +21,7 @@ export const Store: typeof EventEmitter = EventEmitter
  * ```
  */
 const session: {
-  (options: WithLazyCluster<ExpressSessionOptions>): OurSessionHandler
+  (options: ExpressSessionOptions): OurSessionHandler
   readonly sessionOf: typeof sessionOf
   readonly upgradeSession: typeof upgradeSession
   /** The base class for `migrate.store`, so that lines such as `require('connect-pg-simple')(session)` keep working. */

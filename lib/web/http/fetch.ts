@@ -1,4 +1,3 @@
-export type { Lazy } from '../../base/collections/lazy.js'
 export type { FetchSessionOptions, SessionWork, WithSession } from './adapters/fetch.js'
 export { fetchSession } from './adapters/fetch.js'
 export { readyResponse } from './service/readiness.js'

@@ -2,7 +2,6 @@
 
 export type { SessionCookieOptions } from './cookies/cookie-options.js'
 export type { CookieRouting } from './cookies/cookie-value.js'
-export type { WithLazyCluster } from './requests/admit/after-start.js'
 export type { PrincipalOf } from './requests/commit/derived-logins.js'
 export type { RequestTest } from './requests/request-test.js'
 export { SessionHttpStats } from './requests/session-http-stats.js'

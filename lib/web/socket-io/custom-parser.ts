@@ -20,8 +20,8 @@ export interface Parser {
 export type Packed<T> = [value: T, frames?: unknown[]]
 
 /**
- * Lets values travel as a custom parser encodes them, because it can have more types than JSON. A JSON copy goes along, for servers of
- * release 0.3.0, and for a parser that cannot read its own output.
+ * Lets values travel as a custom parser encodes them, because it can have more types than JSON. A JSON copy goes along, for a parser
+ * that cannot read its own output.
  */
 export class CustomParser {
   readonly #parser: Parser

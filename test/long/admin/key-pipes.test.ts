@@ -3,7 +3,7 @@ import Keyv from 'keyv'
 import Keyv6 from 'keyv6'
 import { AdminService } from '../../../lib/admin/index.js'
 import type { Cluster } from '../../../lib/index.js'
-import { entriesOf } from '../../../lib/state/entries/entries.js'
+import type { Entries } from '../../../lib/state/entries/entries.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
 import { type SimulatedCommand, startCommand, startCommandWith } from '../../helpers/simulated-commands.js'
@@ -151,16 +151,19 @@ const ENCODINGS: Record<string, (text: string) => Buffer> = {
   'big-endian UTF-16': text => utf16(`\ufeff${text}`).swap16(),
 }
 for (const [title, encode] of Object.entries(ENCODINGS)) {
-  test(`a list with CRLF is read, unless it is cut: ${title}`, async t => {
+  test(`a list is read with any line ends, and without the last one: ${title}`, async t => {
     const site = new Site(cluster => cluster.map('cache'))
     const [map] = await site.begin(['a'])
-    for (const key of ['café', '緑茶 🍵', 'a\r\nb', '\u001b', 'product:7']) map.set(key, 1)
-    const { out } = await site.cli('keys', 'cache', '--list')
-    map.set('a', 1)
-    const list = encode(`${out}\n`.replaceAll('\n', '\r\n'))
-    for (const cut of [3, 4, 5]) t.like(await piped(site, list.subarray(0, -cut), 'cache'), { code: 2, out: '' })
-    t.deepEqual(await piped(site, list, 'cache'), { code: 0, out: 'Deleted 5 keys of cache', err: '' })
-    t.deepEqual([...map.keys()], ['a'])
+    for (const end of ['\n', '\r\n', '\r'])
+      for (const last of ['', end]) {
+        map.delete('a')
+        for (const key of ['café', '緑茶 🍵', 'a\r\nb', '\u001b', 'product:7']) map.set(key, 1)
+        const { out } = await site.cli('keys', 'cache', '--list')
+        map.set('a', 1)
+        const list = encode(out.replaceAll('\n', end) + last)
+        t.deepEqual(await piped(site, list, 'cache'), { code: 0, out: 'Deleted 5 keys of cache', err: '' })
+        t.deepEqual([...map.keys()], ['a'])
+      }
   })
 }
 
@@ -227,7 +230,7 @@ async function largeCache(...names: string[]): Promise<Site<ReturnType<Cluster['
 }
 
 const sizesOf = (site: Site<{ size: number }>, ...names: string[]): number[] => names.map(name => site.apps[name]!.size)
-const isClearing = (site: Site<object>, name: string): boolean => entriesOf(site.apps[name]!).table.isClearing
+const isClearing = (site: Site<{ stored: Entries }>, name: string): boolean => site.apps[name]!.stored.table.isClearing
 
 test('clear hides all keys at once on each member, client and newcomer, and later writes survive', async t => {
   const site = await largeCache('b', 'worker')
@@ -242,7 +245,7 @@ test('clear hides all keys at once on each member, client and newcomer, and late
   t.like(await ended(site, command), { code: 0, out: 'Deleted 2,000 keys of cache' })
   await site.run(15_000)
   for (const map of Object.values(site.apps)) t.deepEqual([...map], [[key, 'new']])
-  t.false(entriesOf(site.apps['worker']!).table.origins.hasWritten, 'only one member has sent removals')
+  t.false(site.apps['worker']!.stored.table.origins.hasWritten, 'only one member has sent removals')
 })
 
 test('another member finishes a clear whose member dies', async t => {
@@ -278,7 +281,7 @@ test('a cleared count does not return with the next hit of a member that has mis
   const [a, b] = await site.begin(['a', 'b'])
   for (let n = 0; n < 5_000; n++) b.add(`user ${n}`, 5, DAY)
   await site.run(500)
-  entriesOf(a).clear()
+  a.stored.clear()
   b.add('user 4999', 1, DAY)
   await site.run(5_000)
   t.deepEqual([[...a.entries()], [...b.entries()]], [[], []])

@@ -1,4 +1,4 @@
-import { type Cluster, type ClusterOptionsInput, createCluster } from '../../../lib/index.js'
+import { type Cluster, type ClusterOptions, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { COMMAND_SECRET, runCommand } from '../../helpers/simulated-commands.js'
 import { SimFolder } from '../../simulation/disk/sim-folder.js'
@@ -58,5 +58,5 @@ export class Site<App> extends SimCluster<Cluster> {
 
 interface Options {
   readonly persist?: boolean
-  readonly sessions?: ClusterOptionsInput['sessions']
+  readonly sessions?: ClusterOptions['sessions']
 }

@@ -2,7 +2,6 @@ import test from 'ava'
 import Keyv from 'keyv'
 import sinon from 'sinon'
 import { sleep } from '../../../lib/base/runtime/time-limit.js'
-import { entriesOf } from '../../../lib/state/entries/entries.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { RateLimitStore } from '../../../lib/state/rate-limit.js'
 import { EMBEDDED, EXTERNAL } from '../../conformance/set-ups.js'
@@ -96,7 +95,7 @@ test.serial('stores warn of a write after their member has left, although their 
 test("a drain does not wait for another member's clear", async t => {
   const group = new StateGroup({ open: cluster => cluster.map('cache') })
   const [a, b] = await group.inOrder('a', 'b')
-  const [ofA, ofB] = [entriesOf(a.map('cache')), entriesOf(b.map('cache'))]
+  const [ofA, ofB] = [a.map('cache').stored, b.map('cache').stored]
   // The pace of a clear is in bytes, so long keys stand for many.
   for (let n = 0; n < 3_000; n++) a.map('cache').set(String(n).padEnd(2_000), n)
   await group.runUntil(() => ofB.size === 3_000, { within: 60_000 })

@@ -1,5 +1,6 @@
 import test from 'ava'
 import sinon from 'sinon'
+import { DeltaManager } from '../../../lib/sessions/session/delta-manager.js'
 import { IdChanges } from '../../../lib/sessions/session/ids/id-changes.js'
 import { IdHistory } from '../../../lib/sessions/session/ids/id-history.js'
 import { HttpSessions } from '../../../lib/web/http/requests/http-sessions.js'
@@ -73,7 +74,7 @@ const WITHOUT: readonly (readonly [rule: number, guard: string, remove: () => { 
   [2, 'lineages', () => sinon.stub(IdHistory.prototype, 'of').returns(undefined)],
   [3, 'the history of cookies', () => sinon.stub(IdHistory.prototype, 'changeCookie')],
   [4, 'one id for one user', () => sinon.stub(IdChanges.prototype, 'next').callsFake(nextOfNobody)],
-  [5, 'the memory of replaced ids', () => sinon.stub(HttpSessions.prototype, 'isFormerId').returns(false)],
+  [5, 'the memory of replaced ids', () => sinon.stub(DeltaManager.prototype, 'isFormerId').returns(false)],
 ]
 
 for (const [rule, guard, remove] of sampleOf(WITHOUT, 4)) {

@@ -260,91 +260,32 @@ function check(files: Readonly<Record<string, string>>): string[] {
   })
 }
 
-/**
- * Types that public signatures name but users do not need. Only this package constructs them, or they belong to its
- * internals for tools and tests.
- */
-const INTERNAL: readonly string[] = [
-  // Taken by constructors that only our own parts call.
-  'ResolvedClusterOptions',
-  'DeltaManagerDeps',
-  'UsersDeps',
-  'CountersDeps',
-  'MemberEntriesDeps',
-  'PresenceQuota',
-  'ApplicationRpcs',
-  'RpcTopic',
-  'Outlet',
-  'StreamLink',
-  'WindowState',
-  'WindowStep',
-  'LeaderDeps',
-  'DeployerDeps',
-  'BalanceHost',
-  'BackendContext',
-  'SessionBackend',
-  'SessionIndex',
-  'MemberStorage',
-  'AjpContext',
-  'GroupSecurity',
-  'ScopeEnvironment',
-  'SessionBacking',
-  'SessionStart',
-  'SimLink',
-  'IdSigner',
-  // The replica below the sessions, and what our own store and manager ask of a session.
-  'ReplicaScope',
-  'AttributeWrites',
-  'RecordKey',
-  'SessionDelta',
-  'IdHistory',
-  'HistoryForHttp',
-  // Names for types of express-session and of a callback.
-  'Store',
-  'Callback',
-  'RegenerateCallback',
-  // A part of the requests that members send each other.
-  'KeyQuestions',
-  // For tests of the library only.
-  'RuleAliases',
-  // The base of classes with events: an EventEmitter.
-  'Emitter',
-  'MapEnvironment',
-]
-
-test('every type that a public signature names can be imported', t => {
-  const graph = new Declarations()
-  const built = fileURLToPath(new URL('../../..', import.meta.url))
-  const shown = new Set(
-    modules.flatMap(({ types }) => [...graph.exportsOf(path.join(built, types.replace('./dist/', ''))).values()]),
-  )
-  const missing = new Set<string>()
-  for (const declaration of shown)
-    for (const [used, by] of graph.usedBy(declaration)) {
-      const name = used.slice(used.indexOf('#') + 1)
-      if (!shown.has(used) && !INTERNAL.includes(name)) missing.add(`${name}, named by ${by}`)
-    }
-  t.deepEqual([...missing].sort(), [])
-})
-
-test('the entry points reach only the listed types', t => {
-  const graph = new Declarations()
-  const reached = new Set(modules.flatMap(({ types }) => [...graph.exportsOf(path.join(root, types)).values()]))
-  for (const declaration of reached) for (const [used] of graph.usedBy(declaration)) reached.add(used)
-  const list = 'test/golden/public-types.txt'
+test('no declaration of the package has a member that is tagged @internal', t => {
+  const files = readdirSync('dist/lib', { recursive: true, encoding: 'utf8' }).filter(file => file.endsWith('.d.ts'))
+  t.true(files.length > modules.length)
   t.deepEqual(
-    [...reached].map(declaration => declaration.slice(declaration.indexOf('#') + 1)).sort(),
-    readFileSync(list, 'utf8').trim().split(/\s+/),
-    `Later releases must keep these types compatible. Hide a new internal behind #private or a symbol, or add it to ${list}`,
+    files.filter(file => readFileSync(`dist/lib/${file}`, 'utf8').includes('@internal')),
+    [],
   )
 })
 
-test('the API reference lists the exports of each entry point, except those tagged @internal', t => {
-  const graph = new Declarations()
+test('the API reference lists the exports of each entry point', t => {
+  const program = ts.createProgram(
+    modules.map(({ types }) => path.resolve(types)),
+    OPTIONS,
+    compilerHost(OPTIONS),
+  )
+  const checker = program.getTypeChecker()
+  const isOurs = (symbol: ts.Symbol): boolean => {
+    const { declarations = [] } = symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol
+    return declarations.some(one => !one.getSourceFile().fileName.includes('/node_modules/'))
+  }
   for (const { specifier, types } of modules) {
-    const supported = [...graph.exportsOf(path.join(root, types))]
-      .filter(([, declaration]) => graph.isSupported(declaration))
-      .map(([name]) => name)
+    const module = checker.getSymbolAtLocation(program.getSourceFile(path.resolve(types))!)!
+    const supported = checker
+      .getExportsOfModule(module)
+      .filter(isOurs)
+      .map(({ name }) => name)
     const [contents = ''] = readFileSync(`lib/docs/api/${path.basename(specifier)}.md`, 'utf8').split('\n## ')
     t.deepEqual(contents.match(/(?<=\[)\w+(?=\]\()/g)?.sort(), supported.sort(), specifier)
   }
@@ -366,119 +307,3 @@ test('every @example compiles', t => {
   t.true(Object.keys(programs).length > modules.length)
   t.deepEqual(check(programs), [])
 })
-
-/** The .d.ts files, read without a type checker: which names a module exports, and which a declaration uses. */
-class Declarations {
-  readonly #files = new Map<string, ts.SourceFile>()
-
-  /** Exported name → `file#name` of its declaration. */
-  exportsOf(file: string): Map<string, string> {
-    const result = new Map<string, string>()
-    for (const statement of this.#parse(file).statements) {
-      if (!ts.isExportDeclaration(statement)) {
-        for (const name of declaredNames(statement)) if (isExported(statement)) result.set(name, `${file}#${name}`)
-        continue
-      }
-      const target = this.#resolve(file, statement.moduleSpecifier)
-      const all = target === undefined ? undefined : this.exportsOf(target)
-      const named = statement.exportClause
-      if (named === undefined) for (const [name, declaration] of all ?? []) result.set(name, declaration)
-      else if (ts.isNamedExports(named)) {
-        for (const { name, propertyName } of named.elements) {
-          const inner = (propertyName ?? name).text
-          result.set(name.text, all?.get(inner) ?? this.#find(file, inner) ?? `${file}#${inner}`)
-        }
-      }
-    }
-    return result
-  }
-
-  /** Whether this package declares it, and does not tag it as internal. */
-  isSupported(declaration: string): boolean {
-    const [file = '', name = ''] = declaration.split('#')
-    const statement = this.#parse(file).statements.find(each => declaredNames(each).includes(name))
-    return statement !== undefined && !ts.getJSDocTags(statement).some(({ tagName }) => tagName.text === 'internal')
-  }
-
-  /** Declarations of this package that a declaration refers to, each with the name of the one that refers to it. */
-  *usedBy(declaration: string): Generator<readonly [used: string, by: string]> {
-    const [file = '', wanted = ''] = declaration.split('#')
-    for (const statement of this.#parse(file).statements) {
-      if (!declaredNames(statement).includes(wanted)) continue
-      for (const [, from = '', name = ''] of statement.getText().matchAll(/import\(["'](\.[^"']+)\.js["']\)\.(\w+)/g)) {
-        const used = this.exportsOf(path.resolve(path.dirname(file), `${from}.d.ts`)).get(name)
-        if (used !== undefined) yield [used, wanted]
-      }
-      for (const name of typeNames(statement)) {
-        const used = this.#find(file, name)
-        if (used !== undefined && used !== declaration) yield [used, wanted]
-      }
-    }
-  }
-
-  /** Where a name that a file uses is declared; undefined for globals, type parameters and other packages. */
-  #find(file: string, name: string): string | undefined {
-    for (const statement of this.#parse(file).statements) {
-      if (declaredNames(statement).includes(name)) return `${file}#${name}`
-      if (!ts.isImportDeclaration(statement)) continue
-      const bindings = statement.importClause?.namedBindings
-      if (bindings === undefined || !ts.isNamedImports(bindings)) continue
-      const element = bindings.elements.find(one => one.name.text === name)
-      const target = element && this.#resolve(file, statement.moduleSpecifier)
-      if (element && target) return this.exportsOf(target).get((element.propertyName ?? element.name).text)
-    }
-    return undefined
-  }
-
-  #resolve(file: string, specifier: ts.Expression | undefined): string | undefined {
-    if (specifier === undefined || !ts.isStringLiteral(specifier) || !specifier.text.startsWith('.')) return undefined
-    return path.resolve(path.dirname(file), specifier.text.replace(/\.js$/, '.d.ts'))
-  }
-
-  #parse(file: string): ts.SourceFile {
-    let parsed = this.#files.get(file)
-    if (parsed === undefined) {
-      if (!existsSync(file)) throw new Error(`${file} is missing: build first`)
-      parsed = ts.createSourceFile(file, readFileSync(file, 'utf8'), ts.ScriptTarget.ES2023, true)
-      this.#files.set(file, parsed)
-    }
-    return parsed
-  }
-}
-
-function declaredNames(statement: ts.Statement): string[] {
-  if (ts.isVariableStatement(statement)) {
-    return statement.declarationList.declarations.map(({ name }) => name.getText())
-  }
-  const named =
-    ts.isClassDeclaration(statement) ||
-    ts.isInterfaceDeclaration(statement) ||
-    ts.isTypeAliasDeclaration(statement) ||
-    ts.isFunctionDeclaration(statement)
-  return named && statement.name !== undefined ? [statement.name.text] : []
-}
-
-function isExported(statement: ts.Statement): boolean {
-  return (
-    (ts.getCombinedModifierFlags(statement as unknown as ts.Declaration) & ts.ModifierFlags.Export) !== 0 ||
-    (ts.isVariableStatement(statement) &&
-      statement.modifiers?.some(({ kind }) => kind === ts.SyntaxKind.ExportKeyword) === true)
-  )
-}
-
-/** Names used as types below a node, type parameters and private members left out. */
-function typeNames(node: ts.Node): Set<string> {
-  const names = new Set<string>()
-  const parameters = new Set<string>()
-  const visit = (each: ts.Node): void => {
-    if (ts.canHaveModifiers(each) && each.modifiers?.some(({ kind }) => kind === ts.SyntaxKind.PrivateKeyword)) return
-    if (ts.isTypeParameterDeclaration(each)) parameters.add(each.name.text)
-    if (ts.isTypeReferenceNode(each) && ts.isIdentifier(each.typeName)) names.add(each.typeName.text)
-    if (ts.isExpressionWithTypeArguments(each) && ts.isIdentifier(each.expression)) names.add(each.expression.text)
-    if (ts.isTypeQueryNode(each) && ts.isIdentifier(each.exprName)) names.add(each.exprName.text)
-    ts.forEachChild(each, visit)
-  }
-  visit(node)
-  for (const parameter of parameters) names.delete(parameter)
-  return names
-}

@@ -3,7 +3,6 @@ import { setImmediate } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import test from 'ava'
 import { createCluster } from '../../../lib/index.js'
-import { NO_ROOM } from '../../../lib/sessions/session/session-room.js'
 import { fetchSession } from '../../../lib/web/http/fetch.js'
 import { outcomesOf } from '../../../lib/web/http/requests/request-outcomes.js'
 import { AccountSite, type Handler } from '../../conformance/account-site.js'
@@ -36,7 +35,7 @@ for (const mount of ['middleware', 'drop-in'] as const) {
     t.deepEqual([[...probe.keys()], sessions.size, outcomesOf(sessions).unavailable['full']], [[], 1, 1])
     for (const [what, write] of Object.entries(WRITES))
       await t.throwsAsync(send(new Map(), write), { message: /Status 503|no room/ }, what)
-    t.deepEqual(errors, Array(Object.keys(WRITES).length).fill(NO_ROOM))
+    t.deepEqual(errors, Array(Object.keys(WRITES).length).fill('There is no room for a new session'))
     t.is(await send(first, session => session().cart), 'tea')
   })
 }

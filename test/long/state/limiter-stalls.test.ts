@@ -1,6 +1,5 @@
 import test from 'ava'
 import type { Cluster } from '../../../lib/index.js'
-import { entriesOf } from '../../../lib/state/entries/entries.js'
 import { RateLimitStore } from '../../../lib/state/rate-limit.js'
 import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
@@ -29,7 +28,7 @@ async function historyWith(stallMs: number, seed: number): Promise<string[]> {
   const limiters = members.map(limiterOf)
   const counters = members[0].counters('rlflx')
   // After two groups have merged, their clocks can differ by seconds.
-  const { table } = entriesOf(members[2].counters('rlflx'))
+  const { table } = members[2].counters('rlflx').stored
   const [{ now }, skewMs] = [table, [0, 0, -3_000, 3_000][below(4)]!]
   Object.assign(table, { now: () => now() + skewMs })
   for (const limiter of limiters) await forAll(key => limiter.get(key))

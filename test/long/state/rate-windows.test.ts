@@ -1,7 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import test from 'ava'
 import type { Cluster } from '../../../lib/index.js'
-import { entriesOf } from '../../../lib/state/entries/entries.js'
 import { ThrottlerStorageTribeline } from '../../../lib/state/nestjs-throttler.js'
 import { RateLimitStore } from '../../../lib/state/rate-limit.js'
 import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
@@ -81,7 +80,7 @@ test('NestJS responds with 503 if one owner after the other hangs', async t => {
   await group.run(2_000)
   for (const name of names) {
     // Each process stops at the moment at which the hit reaches it.
-    const { requests } = entriesOf(group.node(name).counters('throttler')).shared
+    const { requests } = group.node(name).counters('throttler').stored.shared
     requests!.receive = () => group.pause(name)
   }
   let status: number | undefined

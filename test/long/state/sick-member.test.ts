@@ -1,7 +1,6 @@
 import test from 'ava'
 import { AdminService } from '../../../lib/admin/index.js'
 import type { Cluster } from '../../../lib/index.js'
-import { entriesOf } from '../../../lib/state/entries/entries.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { ThrottlerStorageTribeline } from '../../../lib/state/nestjs-throttler.js'
 import { RateLimitStore } from '../../../lib/state/rate-limit.js'
@@ -53,7 +52,7 @@ for (const deletes of ['nothing', 'a key, which arrives', 'a key, which is lost'
   test(`a busy member evicts from a full cache and deletes ${deletes}`, async t => {
     const group = await fullCache('web', 'worker')
     const [web, worker] = [cacheOf(group.node('web')), cacheOf(group.node('worker'))]
-    const { shared } = entriesOf(group.node('web').map('keyv'))
+    const { shared } = group.node('web').map('keyv').stored
     for (let at = 0; at < 12; at++) {
       void worker.set(`report ${at}`, 'x'.repeat(60_000))
       if (at === 8 && deletes === 'a key, which is lost') void worker.delete('offer')
@@ -85,11 +84,11 @@ for (const removal of ['evicted', 'expired', 'deleted', 'deleted, set again and 
     await group.run(10_000)
     if (waits) await group.within(1_000, cacheOf(a).delete('key'))
     if (removal !== 'deleted') await group.within(1_000, cacheOf(a).set('key', 'new', removal === 'expired' ? 10 : 0))
-    while (removal.endsWith('evicted') && entriesOf(a.map('keyv')).table.evict());
+    while (removal.endsWith('evicted') && a.map('keyv').stored.table.evict());
     await group.run(15_000)
     group.crash('a')
     group.heal()
-    const [donor, entries] = [entriesOf(b.map('keyv')), entriesOf(c.map('keyv'))]
+    const [donor, entries] = [b.map('keyv').stored, c.map('keyv').stored]
     let hasWaited = false
     const isRepaired = (): boolean => {
       hasWaited ||= entries.hasMissedRemoval
@@ -107,7 +106,7 @@ for (const hasDeletes of [false, true]) {
     for (let key = 0; key < 5_000; key++) a.map('keyv').set(String(key), key)
     if (hasDeletes) await group.within(1_000, cacheOf(a).delete('0'))
     await group.run(3_000)
-    const [ofA, ofB] = [entriesOf(a.map('keyv')), entriesOf(b.map('keyv'))]
+    const [ofA, ofB] = [a.map('keyv').stored, b.map('keyv').stored]
     ofA.table.drop(ofA.rowOf('7'), 'local')
     let hasWaited = false
     const isRepaired = (): boolean => {

@@ -1,6 +1,5 @@
 import test from 'ava'
 import type { Cluster } from '../../../lib/index.js'
-import { entriesOf } from '../../../lib/state/entries/entries.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { ThrottlerStorageTribeline } from '../../../lib/state/nestjs-throttler.js'
 import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
@@ -23,7 +22,7 @@ test('a flood of keys evicts the oldest counts of its own counters, and warns on
   const group = new StateGroup({ ...SMALL, open: cluster => ['flooded', 'login'].map(name => cluster.counters(name)) })
   const [a, b] = await group.inOrder('a', 'b')
   const bytesOf = (member: Cluster): number =>
-    entriesOf(member.counters('flooded')).bytes + entriesOf(member.counters('login')).bytes
+    member.counters('flooded').stored.bytes + member.counters('login').stored.bytes
   await group.run(500)
   b.counters('login').add('ann', 3, YEAR)
   let mostBytes = 0
@@ -55,7 +54,7 @@ test('counts that fit are not evicted if a member joins, or if they are counted 
   await countAll()
   for (const member of [a, b]) {
     t.deepEqual([...new Set(keys.map(key => member.counters('fitting').get(key, YEAR).count))], [2])
-    t.true(entriesOf(member.counters('fitting')).bytes <= BUDGET_BYTES)
+    t.true(member.counters('fitting').stored.bytes <= BUDGET_BYTES)
   }
 })
 
@@ -70,7 +69,7 @@ test('a cache evicts by the size of its values, and a plain map only warns', asy
   }
   await group.run(1_000)
   t.deepEqual(await Promise.all(['key30', 'key50', 'key59'].map(key => cache.has(key))), [false, true, true])
-  t.true(entriesOf(a.map('keyv')).bytes <= BUDGET_BYTES)
+  t.true(a.map('keyv').stored.bytes <= BUDGET_BYTES)
   t.deepEqual([a.map('plain').size, await warningsOf(/map:plain uses more than 2 MiB/)], [60, 1])
 })
 
@@ -146,7 +145,7 @@ test('a drain finishes a large clear, and the stores clear in slices too', async
   }
   await group.run(500)
   await group.within(5_000, Promise.all([cache!.clear(), b.counters('hits').clear()]))
-  t.deepEqual([b.map('keyv').size, entriesOf(a.counters('hits')).size], [1, 0])
+  t.deepEqual([b.map('keyv').size, a.counters('hits').stored.size], [1, 0])
   a.map('m').clear()
   t.like(await group.within(5_000, a.drain({ graceMs: 0 })), { undelivered: 0 })
   t.is(b.map('m').size, 0)
@@ -162,7 +161,7 @@ test('the memory limit covers blocks and windows without an end', async t => {
     await Promise.all([limiter.consume(n), throttler.increment(`${n}`, 60_000, 0, 60_000, 'default')])
     if (n % 100 === 99) await group.run(100)
   }
-  const [one, two] = ['rlflx', 'throttler'].map(name => entriesOf(cluster.counters(name)).status())
+  const [one, two] = ['rlflx', 'throttler'].map(name => cluster.counters(name).stored.status())
   t.true(one!.evictions > 0 && two!.evictions > 0)
   t.true(one!.bytes + two!.bytes <= BUDGET_BYTES)
   t.is((await limiter.get(9_999))?.consumedPoints, 1)

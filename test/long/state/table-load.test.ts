@@ -1,7 +1,6 @@
 import test from 'ava'
 import sinon from 'sinon'
 import type { Cluster } from '../../../lib/index.js'
-import { entriesOf } from '../../../lib/state/entries/entries.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { Rows } from '../../../lib/state/table/rows.js'
 import { Intake } from '../../../lib/state/table/transfer.js'
@@ -51,7 +50,7 @@ for (const cause of ['a missed delete', 'different checksums']) {
     await group.run(1_000)
     const take = sinon.spy(Intake.prototype, 'take')
     t.teardown(() => take.restore())
-    const entries = entriesOf(a.map('keyv'))
+    const entries = a.map('keyv').stored
     if (cause === 'a missed delete') await missDelete(group, cacheOf(a))
     else entries.table.drop(entries.rowOf('page-7'), 'local')
     group.resume('b')
@@ -96,7 +95,7 @@ test('after a network partition, a Keyv read waits for the repair of a missed de
   void cacheOf(a).delete('gone')
   await group.run(15_000)
   group.heal()
-  await group.runUntil(() => entriesOf(b.map('keyv')).hasMissedRemoval, { within: 30_000 })
+  await group.runUntil(() => b.map('keyv').stored.hasMissedRemoval, { within: 30_000 })
   t.deepEqual(await group.within(200, Promise.all([cacheOf(b).get('gone'), cacheOf(b).get('kept')])), [undefined, 2])
 })
 
@@ -124,10 +123,10 @@ test('a drain lets a running copy finish, although another member has the map', 
   await group.within(10_000, writer.leave())
   const copy = c.map('keyv')
   await group.runUntil(() => copy.size > 0, { within: 1_000 })
-  const { repair, peers } = entriesOf(a.map('keyv')).shared
+  const { repair, peers } = a.map('keyv').stored.shared
   const donor = peers.all().some(peer => repair.isDonatingTo(peer)) ? a : b
   await group.within(5_000, donor.drain({ graceMs: 0 }))
-  t.deepEqual([copy.size, entriesOf(copy).shared.repair.counts.pulls], [1_000, 1])
+  t.deepEqual([copy.size, copy.stored.shared.repair.counts.pulls], [1_000, 1])
 })
 
 test('a Keyv delete beats an earlier set that is on its way, and no later one', async t => {
@@ -153,7 +152,7 @@ test('the tombstones of absent keys stay within the memory limit, and evict no v
   const cache = cacheOf(a)
   await group.within(1_000, cache.set('kept', 1))
   await group.within(1_000, Promise.all(Array.from({ length: 3_000 }, (_, at) => cache.delete(PAGE + at))))
-  t.true(entriesOf(a.map('keyv')).bytes <= 8 * 2 ** 20)
+  t.true(a.map('keyv').stored.bytes <= 8 * 2 ** 20)
   t.is(await cache.get('kept'), 1)
 })
 
@@ -173,7 +172,7 @@ test.serial('Keyv warns once of entries that are too large, and they harm no oth
     ['rejected', 'rejected', 'fulfilled'],
   )
   t.is(emitWarning.args.filter(([text]) => String(text).includes('has not cached')).length, 1)
-  t.deepEqual([b.map('keyv').size, entriesOf(b.map('keyv')).shared.drops.unreadable], [1, 0])
+  t.deepEqual([b.map('keyv').size, b.map('keyv').stored.shared.drops.unreadable], [1, 0])
 })
 
 test('a write without a receipt causes no warning at exit once another member has it', async t => {
@@ -192,7 +191,7 @@ test('a map that is opened again pulls under new ids, so it takes no chunk for t
   await group.run(1_000)
   const pullId = async (): Promise<number> => {
     const map = b.map('keyv')
-    const take = sinon.spy(entriesOf(map).shared.repair, 'take')
+    const take = sinon.spy(map.stored.shared.repair, 'take')
     await group.within(1_000, map.ready)
     map.close()
     return take.firstCall.args[1]

@@ -58,10 +58,11 @@ test('the figures of the last hour are added moment by moment', t => {
 test('sessions are counted once, although each has several copies', t => {
   // Four partitions with two copies each, on three members. One keeps two sessions only for its requests.
   const held = [3, 3, 2].map((held, at) => ({
+    isInGrid: false,
     sessions: held * 10 + (at === 0 ? 2 : 0),
     placement: { partitions: 4, held, incomplete: 0, cached: at === 0 ? 2 : 0 },
   }))
   t.is(totalSessions(held.map(holdingOf)), 40)
-  t.is(totalSessions([40, 40].map(sessions => holdingOf({ sessions, placement: undefined }))), 40)
+  t.is(totalSessions([40, 40].map(sessions => holdingOf({ sessions, placement: undefined, isInGrid: false }))), 40)
   t.is(totalSessions([]), 0)
 })

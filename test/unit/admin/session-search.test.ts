@@ -1,6 +1,10 @@
 import test from 'ava'
 import { SessionSearch } from '../../../lib/admin/session-search.js'
+import type { Cluster } from '../../../lib/cluster/cluster.js'
 import { createCluster } from '../../../lib/index.js'
+import { CompositeStore } from '../../../lib/sessions/contract/composite-store.js'
+import type { SessionBackend } from '../../../lib/sessions/contract/session-backend.js'
+import type { Topology } from '../../../lib/sessions/contract/topology.js'
 import { SimCluster } from '../../../lib/testing/index.js'
 
 test('a search takes many short steps, and tells if it did not see everything', async t => {
@@ -21,7 +25,7 @@ test('a search takes many short steps, and tells if it did not see everything', 
       setImmediate(run)
     },
   }
-  const search = new SessionSearch(a!, a!.replication.replica, clock)
+  const search = new SessionSearch(a!, backendOf(a!), clock)
   const prefix = (ids[1_500] as string).slice(0, 8)
   const { sessions, more } = await search.find({ idPrefix: prefix })
   t.deepEqual([sessions.map(({ id }) => id), more], [[`${prefix}…`], false])
@@ -50,7 +54,7 @@ test('an answer fits into a message, whatever is in the sessions', async t => {
   const [a] = await cluster.started('a')
   const attributes = Array.from({ length: 100 }, (_, n) => [`${n}${'ü'.repeat(100)}`, 'ü'.repeat(2_000)] as const)
   for (let n = 0; n < 20; n++) a!.sessions.create({ attributes })
-  const search = new SessionSearch(a!, a!.replication.replica, {
+  const search = new SessionSearch(a!, backendOf(a!), {
     ...cluster.member('a').runtime.clock,
     soon: setImmediate,
   })
@@ -59,3 +63,8 @@ test('an answer fits into a message, whatever is in the sessions', async t => {
   t.true(JSON.stringify(sessions).length < 500_000)
   t.is(Object.keys(sessions[0]?.attributes ?? {}).length, 64)
 })
+
+function backendOf({ name, replication }: Cluster): SessionBackend {
+  const topology: Partial<Topology> = { kind: 'replicated', owners: () => [name] }
+  return { store: new CompositeStore(replication.replica, () => undefined), topology } as SessionBackend
+}

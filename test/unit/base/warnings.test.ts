@@ -28,7 +28,7 @@ async function member(t: ExecutionContext) {
   return { sim, cluster }
 }
 
-test.serial('each unknown option of a call gives one warning, and the call goes on', async t => {
+test.serial('a call with an unknown option throws', async t => {
   const { sim, cluster } = await member(t)
   const { sessions, users, channel } = cluster
   const warnings = watch(t)
@@ -42,14 +42,22 @@ test.serial('each unknown option of a call gives one warning, and the call goes 
     login: options => users.login(sessions.create(), 'ann', options),
     logout: options => users.logout(sessions.create(), options),
     endAll: options => users.endAll('ann', options),
+    end: options => users.end('id', options),
+    pubsub: options => Reflect.apply(cluster.pubsub, cluster, ['p', options]),
+    subscribe: options => cluster.pubsub('p').subscribe('s', () => {}, options),
     listPrincipals: options => users.listPrincipals(options),
     send: options => channel.send(1, options),
     topic: options => topic.send(Buffer.of(1), options),
     request: options => rpc.request(1, options),
   }
   for (const [name, call] of Object.entries(calls)) {
-    for (const options of [{}, { [name]: 1 }, { [name]: 1 }]) await settled(sim, call(options as never))
-    t.deepEqual(heads(warnings(), 4), [`UNKNOWN_OPTION The option "${name}"`])
+    await settled(sim, call({} as never))
+    for (const option of ['misspelt', 'isCleanup', 'formerId'])
+      await t.throwsAsync(
+        async () => call({ [option]: 1 } as never),
+        { code: 'INVALID_OPTION', message: new RegExp(option) },
+        name,
+      )
   }
   const session = sessions.create({ id: 'id', deferred: true, hexId: true, maxLifetime: 9, attributes: [] })
   const known = { ack: 'none', keepId: true, signOn: true, roles: [], maxSessions: 2, whenFull: 'refuse' } as const

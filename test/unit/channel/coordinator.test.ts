@@ -26,6 +26,7 @@ test('a member that was heard is heard no more once it has left', async t => {
   let welcomed: ((result: DialResult) => void) | undefined
   const sent: (readonly Member[])[] = []
   const transport: TransportPort = {
+    addressProblem: () => undefined,
     listen: async () => local,
     dial: (_endpoint, settled) => {
       welcomed = settled
@@ -58,6 +59,7 @@ test('a member that was heard is heard no more once it has left', async t => {
       events: {
         needsAll: () => false,
         advertisements: () => [],
+        tickedOnTime() {},
         advertised() {},
         refill() {},
         clockDivergence() {},

@@ -12,6 +12,7 @@ import { throughput } from '../../../lib/channel/interceptors/throughput.js'
 import type { Member } from '../../../lib/channel/membership/member.js'
 import type { Topic, TopicListener } from '../../../lib/channel/topic.js'
 import { TopicHub } from '../../../lib/channel/topic-hub.js'
+import { SMALL_GROUP } from '../../helpers/small-group.js'
 
 const member = (id: string): Member => ({ id: id.repeat(32), name: id, host: '127.0.0.1', port: 1 })
 const [local, other] = [member('a'), member('b')]
@@ -25,28 +26,12 @@ function hub(
   const sent: ChannelMessage[] = []
   const made = new TopicHub({
     clock,
-    local: () => local,
-    members: () => members,
-    silent: () => new Map(),
-    clusterTime: () => 0,
-    clockLeadMs: () => 0,
-    pollDiscovery: () => [],
-    pollFailures: () => [],
-    pollUnreachable: () => [],
-    heartbeats: () => ({
-      isOnRing: false,
-      isLargeGroup: false,
-      endCalm() {},
-      slowdown: 1,
-      lastHeartbeat: () => undefined,
-      hasEnded: () => false,
-    }),
+    group: { ...SMALL_GROUP, local, members, absent: [], clusterTime: () => 0, hasLeftExcused: () => false },
     running: () => true,
     send: message => void sent.push(message),
     failed: error => {
       throw error
     },
-    absent: () => [],
     dropped() {},
     payloadBytesMax: 5,
     messageBytesMax: 5,

@@ -33,7 +33,7 @@ test('a dial still gets its welcome after our own pause', async t => {
   const { sim, a, b, paused } = await pair(t)
   const { clock, network } = sim.member('a').runtime
   const hello = (purpose: Hello['purpose']): Hello => ({
-    ...{ kind: 'hello', protocolMin: 1, protocolMax: 1, group: 'tribeline', purpose },
+    ...{ kind: 'hello', protocolMin: 3, protocolMax: 4, group: 'tribeline', purpose },
     ...{ member: a.channel.local, incarnation: 0, clusterTime: clock.wall(), clockSettled: false },
   })
   const context = { clock, network, maxFrameBytes: 65_536, dialTimeoutMs: 1_000, hello }

@@ -5,6 +5,7 @@ import type { Topic, TopicListener } from '../../../lib/channel/topic.js'
 import { frames } from '../../../lib/channel/wire/frame-space.js'
 import { encodeMessage } from '../../../lib/replication/messages/message-codec.js'
 import { ReplicaScope, type ScopeEnvironment, type ScopeListener } from '../../../lib/replication/replica-scope.js'
+import { SMALL_TOPIC } from '../../helpers/small-group.js'
 
 const other = { id: 'b'.repeat(32), name: 'b', host: '127.0.0.1', port: 2 }
 const writes = new SmallMap([['x', Uint8Array.of(1)]])
@@ -36,9 +37,11 @@ function open(listener?: ScopeListener): Bench {
       },
     },
     random: { bytes: length => new Uint8Array(length), uint32: () => 0 },
+    isPartition: true,
     openTopic: given => {
       topic = given
       return {
+        ...SMALL_TOPIC,
         name: 'topic',
         local: { id: 'a'.repeat(32), name: 'a', host: '127.0.0.1', port: 1 },
         members: [],

@@ -6,6 +6,7 @@ import { decodeMessage, encodeMessage, encodePieces } from '../../../lib/replica
 import type { RecordKey } from '../../../lib/replication/model/record-key.js'
 import { PackedRecord } from '../../../lib/replication/records/packed-record.js'
 import { ReplicaScope } from '../../../lib/replication/replica-scope.js'
+import { SMALL_TOPIC } from '../../helpers/small-group.js'
 
 const joiner: Member = { id: 'b'.repeat(32), name: 'b', host: '127.0.0.1', port: 2 }
 const FRAME_PAYLOAD_BYTES = 1_047_552
@@ -35,9 +36,11 @@ function answers(valueBytes: number, wholeBytes: number | undefined, payloadByte
       },
     },
     random: { bytes: length => new Uint8Array(length), uint32: () => 0 },
+    isPartition: true,
     openTopic: listener => {
       topic = listener
       return {
+        ...SMALL_TOPIC,
         name: 'topic',
         local: { id: 'a'.repeat(32), name: 'a', host: '127.0.0.1', port: 1 },
         members: [],

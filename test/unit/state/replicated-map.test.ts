@@ -8,6 +8,7 @@ import { Entries } from '../../../lib/state/entries/entries.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { ReplicatedMap } from '../../../lib/state/replicated-map.js'
 import type { TableEnvironment } from '../../../lib/state/sync/shared-table.js'
+import { SMALL_TOPIC } from '../../helpers/small-group.js'
 
 /** Topics of one group in one process. Messages arrive at once, and the test moves the time. */
 class Group {
@@ -75,6 +76,7 @@ class Group {
     this.members.push(entry)
     for (const other of this.members) if (other !== entry) other.listener.memberAdded?.(local)
     return {
+      ...SMALL_TOPIC,
       name: '~table:map:test',
       local,
       members: others,
@@ -219,7 +221,7 @@ test('an error in a listener does not reach the caller of set, and is emitted as
 
 test('an unreadable value from another member is reported and counted, reads skip it, and a write repairs it', t => {
   const group = new Group()
-  const source = new Entries(group.join('a'), {}, { owner: {} })
+  const source = new Entries(group.join('a'), {}, {})
   group.advance(1_300)
   const map = new ReplicatedMap<unknown>(group.join('b'))
   group.advance(600)
@@ -266,7 +268,7 @@ test('the store for Keyv replaces the old value also if the time is endless or o
   const group = new Group()
   const map = new ReplicatedMap(group.join('a'))
   group.advance(5_000)
-  const store = new KeyvTribeline({ cluster: { map: () => map as never } })
+  const store = new KeyvTribeline({ cluster: { map: () => map as never, requestQueue: undefined } })
   for (const ttl of [0, Infinity, Number.MAX_SAFE_INTEGER, -1]) {
     await store.set('key', ttl, ttl)
     t.is(await store.get('key'), ttl < 0 ? undefined : ttl)

@@ -49,9 +49,9 @@ export class AnnouncementGossip {
    * `isStarting` cannot know yet whether the group is large, so it adds only those with a disk.
    */
   greet(to: MemberId, isStarting: boolean): void {
-    const { isLargeGroup = false, local } = this.#deps.topic
+    const { group, local } = this.#deps.topic
     const matters = ({ id, open, disk }: Announcement): boolean =>
-      id === local.id || open.size > 0 || (!isLargeGroup && (!isStarting || disk !== undefined))
+      id === local.id || open.size > 0 || (!group.isLargeGroup && (!isStarting || disk !== undefined))
     this.announce(this.#newerThan(new Map()).filter(matters), [to])
   }
 
@@ -90,10 +90,10 @@ export class AnnouncementGossip {
       )
     }
     const own = this.advertise()
-    // Without the ring, a member of an earlier release sends no hash.
-    const members = topic.members.filter(one => !(this.#hashes.get(one)?.equals(own) ?? topic.isOnRing === true))
+    // On the ring, most members' hashes come seldom. Otherwise a missing one means that the member is new.
+    const members = topic.members.filter(one => !(this.#hashes.get(one)?.equals(own) ?? topic.group.isOnRing))
     for (const one of this.#hashes.keys())
-      if (topic.isOnRing === true || !topic.members.includes(one)) this.#hashes.delete(one)
+      if (topic.group.isOnRing || !topic.members.includes(one)) this.#hashes.delete(one)
     const member = members[random.uint32() % Math.max(1, members.length)]
     if (member !== undefined && !this.#asked.has(member.id)) this.#ask(member.id, announcements.versions(nowMs))
   }

@@ -29,7 +29,7 @@ export interface Announcement {
   readonly version: number
   /** It is about to stop, and takes no partitions any more. */
   readonly isLeaving: boolean
-  /** `createCluster` has not resolved, so a signal would end it without a drain. Members up to 0.7.0 do not say so. */
+  /** `createCluster` has not resolved, so a signal would end it without a drain. */
   readonly isStarting?: boolean
   /** It serves requests of clients. */
   readonly isServing: boolean

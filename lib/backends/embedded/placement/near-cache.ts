@@ -4,7 +4,7 @@ import { upTo } from '../../../base/collections/up-to.js'
 import type { Clock, Random } from '../../../base/runtime/runtime.js'
 import type { MemberId } from '../../../channel/membership/member.js'
 import { SharedLimits } from '../../../replication/copy/shared-limits.js'
-import { fragments, PART_BYTES } from '../../../replication/messages/fragments.js'
+import { fragments } from '../../../replication/messages/fragments.js'
 import { encodeMessage } from '../../../replication/messages/message-codec.js'
 import type { RecordSnapshot } from '../../../replication/model/delta.js'
 import type { HybridClock } from '../../../replication/model/hybrid-clock.js'
@@ -195,11 +195,7 @@ export class NearCache {
         },
         monotonic: () => clock.monotonic(),
         clusterTime: () => topic.clusterTime(),
-        heartbeats: {
-          get clockLeadMs() {
-            return topic.clockLeadMs ?? 0
-          },
-        },
+        clockLeadMs: () => topic.group.clockLeadMs,
         random,
         hybridClock,
         limits: this.#limits,
@@ -226,7 +222,7 @@ export class NearCache {
 
   /** Divides a write that does not fit into one frame. */
   #frames(head: Uint8Array, bytes: Uint8Array): Uint8Array[] {
-    const fits = head.length + bytes.length <= (this.#deps.partitions.topic.payloadBytesMax ?? PART_BYTES)
+    const fits = head.length + bytes.length <= this.#deps.partitions.topic.payloadBytesMax
     const parts = fits ? undefined : fragments(bytes, this.#divided++)
     return (parts ?? [bytes]).map(part => Buffer.concat([head, part]))
   }

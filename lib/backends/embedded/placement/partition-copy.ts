@@ -43,7 +43,7 @@ export class PartitionCopy {
     this.#persistence = deps.persistence
     this.topic = new PartitionTopic(deps.topic, partition, openedAtMs)
     const openTopic = (listener: TopicListener): Topic => this.topic.opened(listener)
-    this.#scope = new ReplicaScope({ ...deps, openTopic }, deps.replication, {
+    this.#scope = new ReplicaScope({ ...deps, openTopic, isPartition: true }, deps.replication, {
       onChange: change => deps.changed(change),
       onReady: () => this.#checkComplete(),
       onTick: () => this.#checkComplete(),

@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer'
+import type { GroupView } from '../../../channel/group-view.js'
 import type { Member, MemberId } from '../../../channel/membership/member.js'
 import type { DisappearedReason } from '../../../channel/membership/member-table-types.js'
 import type { DeliveryOutcome, SendReceipt, Topic, TopicListener, TopicSendOptions } from '../../../channel/topic.js'
@@ -74,6 +75,8 @@ export class PartitionTopic implements Topic {
   readonly name: string
   readonly local: Member
   readonly payloadBytesMax: number
+  readonly clients: readonly Member[] = []
+  readonly group: GroupView
   /** While this member asks whether it may close the copy, it acknowledges no write. It still merges them, because the copy may stay. */
   isSilent = false
   readonly #outer: Topic
@@ -90,13 +93,14 @@ export class PartitionTopic implements Topic {
 
   constructor(outer: Topic, partition: number, openedAtMs: number) {
     this.#outer = outer
+    this.group = outer.group
     this.#throttle = new RepairThrottle(outer)
     this.#partition = partition
     this.#openedAtMs = openedAtMs
     this.#headToAll = this.#head(0)
     this.name = `${outer.name}:${partition}`
     this.local = this.#known({ member: outer.local, openedAtMs })
-    this.payloadBytesMax = (outer.payloadBytesMax ?? 60_000 + HEAD_BYTES) - HEAD_BYTES
+    this.payloadBytesMax = outer.payloadBytesMax - HEAD_BYTES
   }
 
   get members(): readonly Member[] {
@@ -106,10 +110,6 @@ export class PartitionTopic implements Topic {
   opened(listener: TopicListener): this {
     this.#listener = listener
     return this
-  }
-
-  get clockLeadMs(): number {
-    return this.#outer.clockLeadMs ?? 0
   }
 
   clusterTime(): number {

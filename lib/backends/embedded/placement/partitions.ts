@@ -301,7 +301,7 @@ export class Partitions implements TopicListener {
   }
 
   silentMs(id: MemberId): number {
-    return this.topic.silentMs?.(id) ?? 0
+    return this.topic.group.silent.get(id) ?? 0
   }
 
   opened(id: MemberId, partition: number): OpenPartition | undefined {
@@ -490,7 +490,7 @@ export class Partitions implements TopicListener {
     }
     this.#doubts.update()
     if (this.#hasNews || this.#areCompletionsDue(now)) this.#announce()
-    const { isLargeGroup = false, slowdown = 1 } = this.topic
+    const { isLargeGroup, slowdown } = this.topic.group
     this.#hashNotes.tick(now, slowdown, this.ticks.wokenAtMs)
     // Nobody greets a client, so it asks until it knows all members.
     if (now >= this.#compareAtMs || (this.local.isClient && !isComplete)) {
@@ -504,7 +504,7 @@ export class Partitions implements TopicListener {
 
   /** Whether this is the only new member of a running group, so that no other start is known to change the plan soon. */
   #joinsAlone(): boolean {
-    if (this.#hasOpened || this.#deps.persisted.hasDisk || this.topic.isLargeGroup === true) return false
+    if (this.#hasOpened || this.#deps.persisted.hasDisk || this.topic.group.isLargeGroup) return false
     const owners = this.introductions.present.filter(({ id, place }) => id !== this.local.id && place.weight > 0)
     return owners.length > 0 && owners.every(({ open }) => open.size > 0)
   }
@@ -549,7 +549,7 @@ export class Partitions implements TopicListener {
       const openedAtMs = this.rules.ownId ? this.openingTimes.next(partition, this.topic.clusterTime()) : 1
       const completed = (): void => {
         this.#deps.completed(partition)
-        if (this.topic.isLargeGroup === true) this.#completedAtMs ??= this.nowMs
+        if (this.topic.group.isLargeGroup) this.#completedAtMs ??= this.nowMs
         else this.#changed()
       }
       const shared = {
@@ -563,7 +563,7 @@ export class Partitions implements TopicListener {
         onTransfer: this.#deps.observer?.transferred,
         runningWriter: (origin: MemberId) =>
           this.#announcements.running(origin, this.nowMs) ??
-          this.topic.clients?.find(({ id }) => isOpeningOf(id, origin))?.id,
+          this.topic.clients.find(({ id }) => isOpeningOf(id, origin))?.id,
         topic: this.topic,
       }
       const deps = { ...shared, isRestored, replication, changed, completed }

@@ -25,7 +25,7 @@ export class PersistedPartitions {
     const names = [...(this.#storage?.persisted ?? [])].filter(
       name => /^p\d+$/.test(name) && Number(name.slice(1)) >= count,
     )
-    void this.#storage?.reportUnused?.(names)
+    void this.#storage?.reportUnused(names)
   }
 
   persistence(partition: number): RecordPersistence | undefined {

@@ -1,15 +1,16 @@
-import type { Buffer } from 'node:buffer'
 import { readFile, realpath, stat } from 'node:fs/promises'
 import { dirname, resolve, sep } from 'node:path'
 import { parseXml, XmlComment, XmlElement, XmlError, XmlText } from '@rgrove/parse-xml'
 import { TribelineError } from '../../../base/errors.js'
 import { brand } from '../../../base/library-copies.js'
+import { fileText } from '../../../base/runtime/file-text.js'
 import { printable } from '../bytes.js'
 
 /** For a file with all its entities. */
 const BYTES_MAX = 2 ** 20
 /** What each use of an entity costs at least, so that many empty ones reach the limit too. */
 const ENTITY_BYTES = 256
+const DECLARED_ENCODING = /^<\?xml[^>]*encoding\s*=\s*["']([\w.-]+)/
 const DEPTH_MAX = 32
 /** Stands around the name of an entity that has elements. XML itself cannot contain it. */
 const MARK = '\0'
@@ -20,6 +21,7 @@ const EMPTY = MARK + MARK
 export class ServerXmlError extends TribelineError {
   /** Each begins with its file and line. */
   readonly problems: readonly string[]
+  /** @internal */
   constructor(problems: readonly string[]) {
     super('SERVER_XML', problems.join('\n'))
     this.problems = problems
@@ -63,7 +65,12 @@ class XmlReader {
       const stats = await stat(file)
       if (!stats.isFile()) fail(place, `${file} is no file`)
       this.#spend(stats.size, place)
-      return decoded(await readFile(file))
+      const bytes = await readFile(file)
+      const encoding = DECLARED_ENCODING.exec(bytes.toString('latin1', 0, 200))?.[1] ?? 'UTF-8'
+      return (
+        fileText(bytes, encoding) ??
+        fail(place, `${file} cannot be read as ${encoding}. Save it as UTF-8, and declare no other encoding`)
+      )
     } catch (error) {
       if (error instanceof ServerXmlError) throw error
       return fail(place, `cannot read ${file} (${(error as { code?: string }).code})`)
@@ -80,7 +87,7 @@ class XmlReader {
   }
 
   async parse(file: string, text: string, outer: number): Promise<Element> {
-    const placeAt = (offset: number): string => `${file}:${text.slice(0, offset).split(/\r\n?|\n/).length}`
+    const placeAt = (offset: number): string => `${file}:${text.slice(0, offset).split('\n').length}`
     const convert = async ({ name, attributes, children, start }: XmlElement, depth: number): Promise<Element> => {
       const place = (attribute?: string): string =>
         placeAt(
@@ -143,13 +150,6 @@ class XmlReader {
     this.#bytesLeft -= bytes
     if (this.#bytesLeft < 0) fail(place, `the file with its entities has more than ${BYTES_MAX} bytes`)
   }
-}
-
-function decoded(bytes: Buffer): string {
-  const head = bytes.toString('latin1', 0, 200)
-  const byMark = head.startsWith('\xff\xfe') ? 'utf-16le' : head.startsWith('\xfe\xff') ? 'utf-16be' : undefined
-  const declared = /^<\?xml[^>]*encoding\s*=\s*["']([\w.-]+)/.exec(head)?.[1]
-  return new TextDecoder(byMark ?? declared).decode(bytes)
 }
 
 function fail(place: string, what: string): never {

@@ -4,7 +4,7 @@ import type { Peer } from '../tribes/peer.js'
 import { readLabel, writeLabel } from './label.js'
 import { encodeMessage, type SessionMessage } from './messages.js'
 
-/** In place of a session id. A member of an earlier release takes the greeting for an access to a session that it lacks. */
+/** In place of a session id. */
 export const GREETING = 'tribeline-greeting'
 
 /**

@@ -1,7 +1,7 @@
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../../base/collections/up-to.js'
 import type { Clock, Endpoint } from '../../../base/runtime/runtime.js'
-import type { DiscoveryFailure } from '../../topic.js'
+import type { DiscoveryFailure } from '../../group-view.js'
 import { addressText } from '../address-text.js'
 import type { DialResult } from '../dial-book.js'
 import type { Member, MemberId } from '../member.js'

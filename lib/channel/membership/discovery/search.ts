@@ -1,6 +1,6 @@
 import debugging from 'debug'
 import type { Endpoint, Random } from '../../../base/runtime/runtime.js'
-import type { DiscoveryFailure } from '../../topic.js'
+import type { DiscoveryFailure } from '../../group-view.js'
 import type { Hello, Welcome } from '../../wire/messages.js'
 import { addressText } from '../address-text.js'
 import { DialBook, type DialResult, endpointKey, type HintSource, jitter } from '../dial-book.js'
@@ -89,7 +89,7 @@ export class Search {
     this.#unanswered.finished(member, { kind: 'failed', end: 'timeout' }, this.#deps.clock.monotonic())
   }
 
-  /** See `Topic.pollDiscovery`. `dialling`: addresses that the member table is trying. */
+  /** See `GroupView.pollDiscovery`. `dialling`: addresses that the member table is trying. */
   poll(dialling: readonly Endpoint[]): string[] {
     const { clock, discovery, members, running } = this.#deps
     if (!running()) return []
@@ -99,7 +99,7 @@ export class Search {
     return [...Array.from(discovery?.unanswered ?? [], name => `the DNS for ${name}`), ...addresses]
   }
 
-  /** See `Topic.pollFailures`. */
+  /** See `GroupView.pollFailures`. */
   pollFailures(): DiscoveryFailure[] {
     const { discovery, members } = this.#deps
     const names = [...(discovery?.unanswered ?? [])]
@@ -107,7 +107,7 @@ export class Search {
     return [...names.map(peer => ({ reason: 'dns failure', peer, found }) as const), ...this.#failed.poll(members())]
   }
 
-  /** See `Topic.pollUnreachable`. */
+  /** See `GroupView.pollUnreachable`. */
   pollUnreachable(): string[] {
     return this.unjoined.poll(this.#redial)
   }

@@ -1,7 +1,5 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { queueOf } from '../../../base/load/member-load.js'
-import type { WithLazyCluster } from '../requests/admit/after-start.js'
 import { callAfterInput } from '../requests/after-wait.js'
 import { NodeExchange } from '../requests/exchanges/node-exchange.js'
 import { assignSession, attach, exchangeOf } from '../requests/exchanges/node-hooks.js'
@@ -55,10 +53,7 @@ export function sessionOf(request: FastifyRequest): RequestSession | undefined {
  * await fastify().register(fastifySession, { cluster })
  * ```
  */
-export async function fastifySession(
-  app: FastifyInstance,
-  options: WithLazyCluster<ClusterSessionOptions>,
-): Promise<void> {
+export async function fastifySession(app: FastifyInstance, options: ClusterSessionOptions): Promise<void> {
   const start = gateOf<IncomingMessage>(ownOptions(options))
 
   app.decorateRequest<unknown, string>('session', {
@@ -72,7 +67,9 @@ export async function fastifySession(
 
   // Node first parses all requests that have arrived, and then they run one after the other, with warm CPU caches. Under full load
   // there are a quarter more reads per second, and an eighth more writes. A store in a database has this effect by its round trip.
-  app.addHook('onRequest', (_request, _reply, next) => callAfterInput(queueOf(start.now?.sessions.manager), next))
+  app.addHook('onRequest', (_request, _reply, next) =>
+    callAfterInput(start.now?.sessions.manager.memberLoad?.queue, next),
+  )
 
   app.addHook('onRequest', function handleSession(request, reply, next) {
     const gate = start.now
@@ -89,7 +86,6 @@ export async function fastifySession(
   app.addHook('onSend', (request, reply, payload, next) => {
     const exchange = exchangeOf(request.raw)
     if (exchange === undefined) return next(null, payload)
-    exchange.isResponseComplete = !isStream(payload)
     const send = (cookies: readonly string[]): void => {
       if (!isStream(payload)) exchange.close()
       for (const cookie of cookies) reply.header('set-cookie', cookie)
@@ -100,7 +96,7 @@ export async function fastifySession(
     }
     let isDone = false
     let release: ((send: () => void) => void) | undefined
-    exchange.conclude(cookies => {
+    exchange.conclude(isStream(payload) ? 'body' : 'end', cookies => {
       isDone = true
       if (release === undefined) send(cookies)
       else release(() => send(cookies))

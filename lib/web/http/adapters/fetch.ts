@@ -1,4 +1,4 @@
-import { derive, type Lazy } from '../../../base/collections/lazy.js'
+import { derive } from '../../../base/collections/lazy.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
 import { startFailed } from '../requests/admit/after-start.js'
 import { exchangesOf, FetchExchange, responseOf } from '../requests/exchanges/fetch-exchange.js'
@@ -9,10 +9,7 @@ import { checkSessionOptions, type SessionOptions } from '../requests/session-op
 import type { RequestSession } from '../requests/use/request-session.js'
 
 /** Options of {@link fetchSession}. `filter`, `readOnly`, `onMoved` and `onError` get the `Request`. */
-export interface FetchSessionOptions extends Omit<SessionOptions<Request>, 'cluster'> {
-  /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`, which is called at the first request. */
-  readonly cluster: Lazy<SessionHost>
-}
+export type FetchSessionOptions = SessionOptions<Request>
 
 /**
  * Works with the session of a request. `regenerate` and `reload` replace the session object: `context.session` is always the
@@ -92,7 +89,7 @@ export function lazyGate(options: FetchSessionOptions): () => Promise<SessionGat
     return async () => start.now ?? (await start.wait()) ?? Promise.reject(startFailed())
   }
   // A build loads the module too, and must not join the group.
-  checkSessionOptions(options as SessionOptions<Request>)
+  checkSessionOptions(options)
   return derive<SessionHost, SessionGate<Request>>(options.cluster, cluster => new SessionGate({ ...options, cluster }))
 }
 

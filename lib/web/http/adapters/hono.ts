@@ -3,7 +3,6 @@ import type { Context, MiddlewareHandler } from 'hono'
 import { InvalidOptionError } from '../../../base/errors.js'
 import { checkNames } from '../../../base/options.js'
 import type { PrivateCookies } from '../cookies/shared-caches.js'
-import type { WithLazyCluster } from '../requests/admit/after-start.js'
 import { type AnyExchange, exchangesOf, FetchExchange } from '../requests/exchanges/fetch-exchange.js'
 import { UNAVAILABLE } from '../requests/respond/refusal.js'
 import { gateOf, type SessionGate } from '../requests/session-gate.js'
@@ -120,7 +119,7 @@ class HonoExchange extends FetchExchange<Context> {
  * ```
  */
 export function honoSession<Name extends string = 'session'>(
-  options: WithLazyCluster<HonoSessionOptions<Name>>,
+  options: HonoSessionOptions<Name>,
 ): MiddlewareHandler<HonoSession<Name>> {
   checkNames(options, [...SESSION_OPTION_NAMES, 'variable'])
   const { variable: name = 'session', ...others } = options

@@ -1,7 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import type { Context, Middleware } from 'koa'
 import type { Admission, Admitted } from '../requests/admit/admission.js'
-import type { WithLazyCluster } from '../requests/admit/after-start.js'
 import { NodeExchange } from '../requests/exchanges/node-exchange.js'
 import { assignSession, attach, exchangeOf } from '../requests/exchanges/node-hooks.js'
 import { isAbandoned } from '../requests/exchanges/node-request.js'
@@ -65,7 +64,7 @@ export function sessionOf(ctx: Pick<Context, 'req'>): RequestSession | undefined
  * new Koa().use(koaSession({ cluster }))
  * ```
  */
-export function koaSession(options: WithLazyCluster<ClusterSessionOptions>): Middleware {
+export function koaSession(options: ClusterSessionOptions): Middleware {
   const start = gateOf<IncomingMessage>(options)
   return async function handleSession(ctx, next) {
     const { req, res } = ctx

@@ -6,11 +6,13 @@ import { checkNames } from '../../../base/options.js'
 import { FetchExchange, responseOf } from '../requests/exchanges/fetch-exchange.js'
 import { assignSession, nodeResponseOf } from '../requests/exchanges/node-hooks.js'
 import { UNAVAILABLE } from '../requests/respond/refusal.js'
+import type { Occasion } from '../requests/session-exchange.js'
+import type { SessionOptions } from '../requests/session-options.js'
 import { SESSION_OPTION_NAMES } from '../requests/session-options.js'
-import { type FetchSessionOptions, lazyGate, reportLost, respond, unlessTemporary } from './fetch.js'
+import { lazyGate, reportLost, respond, unlessTemporary } from './fetch.js'
 
 /** Options of {@link sveltekitSession}. `filter`, `readOnly`, `onMoved` and `onError` get the `Request`. */
-export interface SvelteKitSessionOptions extends FetchSessionOptions {
+export interface SvelteKitSessionOptions extends SessionOptions<Request> {
   /** Pass `building` of `$app/env` (SvelteKit 2: `$app/environment`). A build joins no group, and prerendered pages have no session. */
   readonly building: boolean
 }
@@ -47,8 +49,8 @@ interface Visit {
 
 /** It sets no cookies, because SvelteKit would pass them on to the client, in place of the client's own. */
 class StrangerExchange extends FetchExchange {
-  override async finish(): Promise<readonly string[]> {
-    await super.finish()
+  override async finish(occasion?: Occasion): Promise<readonly string[]> {
+    await super.finish(occasion)
     return []
   }
 }

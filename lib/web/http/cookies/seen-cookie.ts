@@ -3,9 +3,9 @@ import { createHmac, timingSafeEqual } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../../base/collections/up-to.js'
 import { unescapeSql } from '../../../base/firewall-patterns.js'
+import { copied } from '../../../channel/wire/text.js'
 import { digestOf } from '../../../sessions/session/ids/history-table.js'
 import { cookieIn, mayBegin, valueAt } from './cookie-header.js'
-import { copied } from './session-cookie.js'
 
 /** How many writes one cookie names at most. */
 export const TOKENS_MAX = 4
@@ -56,7 +56,7 @@ const NO_VALUES: readonly SeatValue[] = []
  * parallel responses of several members do not overwrite each other's. `name.4` to `name.7` are their spares; see `ReadYourWrites.retire`.
  *
  * `name.id` names the client's last decisive write, which began, renamed or ended its session: `<token>~<end>~<HMAC>`. It is a
- * cookie of its own, because later writes must not replace it, and earlier releases ignore it.
+ * cookie of its own, because later writes must not replace it.
  *
  * Applications on one host name share a jar. If another one has taken a name, `name-<tag>` stands in for `name`. The tag follows from
  * the name of the session cookie.
@@ -116,8 +116,7 @@ export class SeenCookie {
     if (!VALUE.test(value)) return undefined
     const end = value.length - MAC_LENGTH - 1
     const all = value.slice(0, end)
-    // Members of 0.8.0 can repeat a token.
-    return value.indexOf('~') === end ? [all] : [...new Set(all.split('~'))]
+    return value.indexOf('~') === end ? [all] : all.split('~')
   }
 
   /** What the cookies in a `Cookie` header name. Checks no signature. */

@@ -3,10 +3,12 @@ import type { SendReceipt } from '../../../channel/topic.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
 import type { Admission, GateRequest } from '../requests/admit/admission.js'
+import type { Started } from '../requests/admit/after-start.js'
 import { callAfter } from '../requests/after-wait.js'
 import { hasChanges } from '../requests/commit/request-writes.js'
 import { fixedBody } from '../requests/respond/held-response.js'
 import { refusalOf } from '../requests/respond/refusal.js'
+import type { Occasion } from '../requests/session-exchange.js'
 import type { RequestLoginOptions } from '../requests/use/request-session.js'
 import type { Migration } from '../stores/migrate/migration.js'
 import { ExpressExchange } from './exchange.js'
@@ -18,7 +20,7 @@ import type { SessionHandle } from './session-object.js'
 export class MigratingGate extends ExpressGate {
   readonly migration = this.stored.migration as Migration
 
-  constructor(options: ExpressSessionOptions) {
+  constructor(options: Started<ExpressSessionOptions>) {
     // For the sessions whose cookie ends with the browser, although the others have a `maxAge`.
     const maxAge = typeof options.cookie === 'object' ? options.cookie?.maxAge : undefined
     super({ ...options, ttl: options.ttl ?? (maxAge ? maxAge / 1_000 : undefined) })
@@ -48,7 +50,7 @@ export class MigratingGate extends ExpressGate {
     for (const id of this.cookie.ids(header, this.route.cookie)) {
       const session = await this.migration.load(id)
       if (session === undefined) continue
-      if (!this.sessions.isPassive(id)) await this.migration.touch(session)
+      if (!this.sessions.manager.isPassive(id)) await this.migration.touch(session)
       return session
     }
     return undefined
@@ -68,7 +70,7 @@ export class MigratingExchange extends ExpressExchange {
   #isUntouched = false
 
   protected override use(session: Session): void {
-    this.#isUntouched = this.gate.sessions.isPassive(session.id)
+    this.#isUntouched = this.gate.sessions.manager.isPassive(session.id)
     super.use(session)
   }
 
@@ -123,7 +125,7 @@ export class MigratingExchange extends ExpressExchange {
     this.writes.awaitToo(this.gate.migration.undo(this.current, error))
   }
 
-  override commit(occasion: 'head' | 'end'): Promise<unknown> | undefined {
+  override commit(occasion: Occasion): Promise<unknown> | undefined {
     return this.#hasFailed ? undefined : this.#withFollowUps(super.commit(occasion))
   }
 

@@ -4,6 +4,7 @@ import type { CookieOptions as TheirCookieOptions } from 'express-session'
 import { InvalidOptionError } from '../../../base/errors.js'
 import { checkNames, custom, oneOf, pick } from '../../../base/options.js'
 import { secretsOf } from '../cookies/session-cookie.js'
+import type { Started } from '../requests/admit/after-start.js'
 import { SESSION_OPTION_NAMES, type SessionOptions } from '../requests/session-options.js'
 import { checkMigrate, type MigrateOptions, missingLifetime } from '../stores/migrate/options.js'
 
@@ -82,9 +83,9 @@ export function checkExpressOptions(options: ExpressSessionOptions): void {
 }
 
 /** The secrets as a list. express-session also takes bytes. */
-export function keysOf({ secret, cluster }: ExpressSessionOptions): readonly CipherKey[] {
+export function keysOf({ secret, cluster }: Started<ExpressSessionOptions>): readonly CipherKey[] {
   const given: readonly CipherKey[] = Array.isArray(secret) ? secret : [secret]
-  if (!given.some(isBinary)) return secretsOf(secret as string | undefined, cluster?.cookieSecrets)
+  if (!given.some(isBinary)) return secretsOf(secret as string | undefined, cluster.cookieSecrets)
   return given.flatMap<CipherKey>(key => (isBinary(key) ? [key] : secretsOf(key as string)))
 }
 

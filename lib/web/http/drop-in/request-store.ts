@@ -64,7 +64,7 @@ export class RequestStore extends EventEmitter {
 }
 
 function dataOf(stored: StoredSessions, view: Session): StoredData {
-  const cookie = restoredCookie(stored.sessions, storedCookieOf(view)?.data ?? { expires: null }, view.idleMs)
+  const cookie = restoredCookie(stored.sessions.manager, storedCookieOf(view)?.data ?? { expires: null }, view.idleMs)
   return Object.assign(stored.attributesOf(view), { cookie: cookie.data })
 }
 

@@ -26,8 +26,8 @@ export function pausedTooOften(): SessionUnavailableError {
 /** Resolves to true when this member has caught up, or to false if that takes too long. Never rejects. */
 export function untilFresh(sessions: HttpSessions): Promise<boolean> {
   return runWhenFresh(
-    () => sessions.whenFresh() === undefined,
-    sessions.waitForFresh,
+    () => sessions.manager.whenFresh() === undefined,
+    () => sessions.manager.waitForFresh(),
     isFresh => isFresh,
   )
 }

@@ -27,8 +27,8 @@ export class SessionHttpStats {
   waits = 0
   /** Milliseconds of all these waits together. */
   waitMs = 0
-  /** Requests that were refused because no owner of their session responded. Optional, as older programs lack it. */
-  unavailable?: number = 0
+  /** Requests that were refused because no owner of their session responded. */
+  unavailable = 0
   /** Requests that were served although a write of their client was still missing: `req.session.stale` was true. */
   stale = 0
   /** Cookies for the last write that were forged, malformed or from another application. */

@@ -1,4 +1,5 @@
 import type { IncomingMessage } from 'node:http'
+import type { Lazy } from '../../../base/collections/lazy.js'
 import { checkNames, custom, flag, pick } from '../../../base/options.js'
 import type { AttributeScopeOptions } from '../../../sessions/session/attribute-scope.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
@@ -28,8 +29,8 @@ export interface SessionMove {
  * `createCluster` replace its values for this middleware.
  */
 export interface SessionOptions<R> extends Omit<CommitOptions, 'storeEmpty'>, AttributeScopeOptions {
-  /** The cluster that holds the sessions: the result of `createCluster`. */
-  readonly cluster: SessionHost
+  /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Requests wait for its start. */
+  readonly cluster: Lazy<SessionHost>
   /**
    * Signs the session cookie. Of a list, the first secret signs and all verify, so you can change the secret. Default: a
    * key that follows from the `secret` of the cluster. Required if that has none.

@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Lazy } from '../../../base/collections/lazy.js'
 import { EagerStart } from '../../../base/eager-start.js'
 import { InvalidOptionError } from '../../../base/errors.js'
-import { memberLoads } from '../../../base/load/member-load.js'
+import type { MemberLoad } from '../../../base/load/member-load.js'
 import { Http2Connections } from './http2-connections.js'
 
 /**
@@ -32,7 +32,12 @@ export interface StartupProblem {
 export interface ReadinessHost {
   readonly state: ClusterState
   /** `fresh` is false after a pause of the process, until the member has caught up with the others. */
-  readonly sessions: { readonly fresh: boolean; readonly hasQuorum?: boolean }
+  readonly sessions: {
+    readonly fresh: boolean
+    readonly hasQuorum?: boolean
+    /** @internal */
+    readonly memberLoad?: MemberLoad | undefined
+  }
   /** Whether an open map or counters are not copied yet. */
   readonly isCopying?: boolean
   readonly startupProblem?: StartupProblem | undefined
@@ -111,7 +116,7 @@ export function whyNotReady({ state, sessions, isCopying, startupProblem }: Read
   if (state !== 'ready') return state
   if (startupProblem !== undefined) return startupProblem.reason
   // Load hits all members alike, and those that stay ready would get even more. Requests still wait until the copy is fresh.
-  if (!sessions.fresh && memberLoads.get(sessions)?.stalls.isLoad() !== true) return 'stalled'
+  if (!sessions.fresh && sessions.memberLoad?.stalls.isLoad() !== true) return 'stalled'
   if (sessions.hasQuorum === false) return 'no quorum'
   return isCopying === true ? 'copying' : undefined
 }

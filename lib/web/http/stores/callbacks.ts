@@ -1,5 +1,4 @@
 import type { IncomingMessage } from 'node:http'
-import { queueOf } from '../../../base/load/member-load.js'
 import type { RequestQueue } from '../../../base/load/request-queue.js'
 import { warnOfLateWrite } from '../../../base/warnings.js'
 import { callWhenFresh } from '../../../replication/repair/fresh-waits.js'
@@ -56,7 +55,7 @@ export function respondToGet<T>(
 
 /** Undefined before the cluster has started. */
 export function queueOfStore({ start }: StoredSessions<never>): RequestQueue | undefined {
-  return queueOf(start.now?.sessions.manager)
+  return start.now?.sessions.manager.memberLoad?.queue
 }
 
 /** Passes the `get` of a request through the request queue, and also its result if the session had to be loaded. */
@@ -115,10 +114,10 @@ function callWhenHere(
     )
   }
   const { sessions } = stored
-  if (needed?.isWrite === true && sessions.isStopped) warnOfLateWrite('a session')
+  if (needed?.isWrite === true && sessions.manager.isStopped) warnOfLateWrite('a session')
   callWhenFresh(
-    () => sessions.whenFresh() === undefined,
-    sessions.waitForFresh,
+    () => sessions.manager.whenFresh() === undefined,
+    () => sessions.manager.waitForFresh(),
     isFresh => {
       if (!isFresh) fail(pausedTooOften())
       else if (needed === undefined) run()

@@ -75,7 +75,7 @@ export class CookieExpiry {
 
   /** How many milliseconds this host's clock is ahead of the clock that all members share. */
   #aheadMs(): number {
-    return this.#sessions().wallMs() - this.#sessions().clusterMs()
+    return this.#sessions().manager.wallMs() - this.#sessions().manager.clusterMs()
   }
 
   /** By how many milliseconds the stored expiry may be too early, because smaller moves are not written. */
@@ -84,7 +84,7 @@ export class CookieExpiry {
   }
 
   cookieFrom(cookie: unknown, isChecked = false): StoredCookie {
-    return cookieFrom(cookie, this.#sessions().wallMs(), isChecked)
+    return cookieFrom(cookie, this.#sessions().manager.wallMs(), isChecked)
   }
 
   /** The cookie to show to a session library. Undefined if none is stored. */
@@ -92,7 +92,7 @@ export class CookieExpiry {
     const stored = this.#knownCookie(view)
     if (stored === undefined || !(stored.data.expires instanceof Date)) return stored?.data
     const use = {
-      wallMs: this.#sessions().wallMs(),
+      wallMs: this.#sessions().manager.wallMs(),
       idleMs: view.idleMs,
       slackMs: this.#slackMs(ageOf(stored)),
     }

@@ -1,7 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { forWholeApplication, ownOptions } from '../adapters/fastify-plugin.js'
-import type { WithLazyCluster } from '../requests/admit/after-start.js'
 import { carryOut, NodeRequest } from '../requests/exchanges/node-request.js'
 import { gateOf } from '../requests/session-gate.js'
 import { guardEarlyReplies } from './fastify-session.js'
@@ -31,7 +30,7 @@ export function isStale(request: FastifyRequest): boolean {
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value; `app.ready()` rejects with it.
  */
-export async function routeCookie(app: FastifyInstance, options: WithLazyCluster<RouteCookieOptions>): Promise<void> {
+export async function routeCookie(app: FastifyInstance, options: RouteCookieOptions): Promise<void> {
   const start = gateOf<IncomingMessage>({ name: 'sessionId', ...ownOptions(options) }, 'store')
 
   app.addHook('onRequest', function handleRoute(request, reply, next) {

@@ -1,7 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import type { Context, Middleware } from 'koa'
 import { carryOutInKoa, respondInKoa } from '../adapters/koa.js'
-import type { WithLazyCluster } from '../requests/admit/after-start.js'
 import { NodeRequest } from '../requests/exchanges/node-request.js'
 import { UNAVAILABLE } from '../requests/respond/refusal.js'
 import { gateOf } from '../requests/session-gate.js'
@@ -27,7 +26,7 @@ export function isStale(ctx: Pick<Context, 'req'>): boolean {
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
-export function routeCookie(options: WithLazyCluster<RouteCookieOptions>): Middleware {
+export function routeCookie(options: RouteCookieOptions): Middleware {
   const start = gateOf<IncomingMessage>({ name: 'koa.sess', ...options }, 'store')
   return async function handleRoute(ctx, next) {
     const gate = start.now ?? (await start.wait())

@@ -1,19 +1,18 @@
 import type { Context } from 'koa'
 import { traceLoad } from '../../../sessions/session/diagnostics.js'
-import { markEnd } from '../../../sessions/session/end-kind.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { pausedTooOften, untilFresh } from '../requests/after-wait.js'
 import { debug } from '../requests/debug.js'
 import { keepAliveDuring } from '../requests/use/running-accesses.js'
 import { queueOfStore, settle } from './callbacks.js'
 import { guarded } from './response-guard.js'
-import type { LazyStoreOptions } from './store-options.js'
+import type { StoreOptions } from './store-options.js'
 import { type StoreVisit, visitOf } from './store-visit.js'
 import { type StoredCookie, storedCookieOf } from './stored-cookie.js'
 import { type Needed, type StoredData, StoredSessions } from './stored-sessions.js'
 import { noteOwnEnds, Succession } from './succession.js'
 
-/** The last argument that koa-session passes to every method of a store. @internal */
+/** The last argument that koa-session passes to every method of a store. */
 export interface KoaStoreContext {
   /** The request's context. */
   readonly ctx?: object
@@ -62,7 +61,7 @@ export class KoaSessionStore {
   readonly #stored: StoredSessions<Context>
 
   /** @throws {InvalidOptionError} without a cluster, or when an option is out of range. */
-  constructor(options: LazyStoreOptions<Context>) {
+  constructor(options: StoreOptions<Context>) {
     this.#stored = new StoredSessions(options, isOwnName)
   }
 
@@ -151,7 +150,7 @@ export class KoaSessionStore {
     const isCopied = !isLogout && session !== undefined && loaded !== undefined && visit.hasLoggedOut !== true
     await this.#write(ctx, { sid: key }, () => {
       visit.isRegenerated = loaded !== undefined
-      if (loaded !== undefined) markEnd(loaded, session ? 'replaced' : 'logout')
+      if (loaded !== undefined) loaded.endKind = session ? 'replaced' : 'logout'
       visit.succession = isCopied ? Succession.after(this.#stored, key, isReadOnly) : undefined
       const receipt = isCopied ? visit.succession?.receipt : this.#stored.end(key, isReadOnly)
       visit.hasLoggedOut ||= session === null

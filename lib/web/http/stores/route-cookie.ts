@@ -1,6 +1,5 @@
 import type { IncomingMessage } from 'node:http'
 import type { SessionHandler } from '../adapters/node.js'
-import type { WithLazyCluster } from '../requests/admit/after-start.js'
 import { carryOut, NodeRequest } from '../requests/exchanges/node-request.js'
 import { gateOf, NONE } from '../requests/session-gate.js'
 import { type RouteCookieOptions, route } from './routed-request.js'
@@ -34,7 +33,7 @@ interface ExpressSessionRequest extends IncomingMessage {
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
-export function routeCookie(options: WithLazyCluster<RouteCookieOptions>): SessionHandler {
+export function routeCookie(options: RouteCookieOptions): SessionHandler {
   const start = gateOf<IncomingMessage>({ name: 'connect.sid', ...options }, 'store')
   return function handleRoute(req: ExpressSessionRequest, res, next) {
     const gate = start.now

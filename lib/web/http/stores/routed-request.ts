@@ -58,7 +58,8 @@ export function route(
     const sent = gate.read(req.headers.cookie)
     const { foundId, written, isDecisive } = getVisit()
     if (foundId !== undefined) gate.reportMove({ ...sent, id: foundId }, req)
-    else if (sent.id === undefined || gate.sessions.find(sent.id) === undefined) gate.notFound(req.headers.cookie)
+    else if (sent.id === undefined || gate.sessions.manager.find(sent.id) === undefined)
+      gate.notFound(req.headers.cookie)
     const routes = gate.routeCookies(sent, client.isSecure, sent.id ?? foundId)
     const helpers = [...routes, ...gate.seenCookies(admitted, written, isDecisive, client)]
     const session = helpers.length === 0 ? undefined : libraryCookie(gate, res, args)

@@ -142,7 +142,7 @@ export class Succession {
     }
     const { sessions } = this.#stored
     copy.setReserved(LINEAGE, kept.lineage)
-    return sessions.history.hasEnded(copy) ? copy.invalidate() : sessions.commit(copy, { detect: 'set' })
+    return sessions.history.hasEnded(copy) ? copy.invalidate() : sessions.manager.commit(copy, { detect: 'set' })
   }
 
   #hasKeptUser(copy: Session, { user, principal }: Kept): boolean {

@@ -131,6 +131,19 @@ test('a broken or boundless file gives an error without the key', async t => {
   writeFileSync(file, '\ufeff<Cluster/>', 'utf16le')
   await t.throwsAsync(read(file), { code, message: /clusterIn/ })
   t.is((await read(file, { clusterIn: 'Engine' })).contextName, 'localhost#/shop')
+  const inLatin1 = (head: string): void => writeFileSync(file, `${head}<!-- café --><Cluster/>`, 'latin1')
+  inLatin1('<?xml version="1.0" encoding="ISO-8859-1"?>')
+  await t.notThrowsAsync(read(file, { clusterIn: 'Engine' }))
+  for (const [head, encoding] of [
+    ['', 'UTF-8'],
+    ['<?xml version="1.0" encoding="unknown"?>', 'unknown'],
+  ] as const) {
+    inLatin1(head)
+    await t.throwsAsync(read(file, { clusterIn: 'Engine' }), {
+      code,
+      message: new RegExp(`cannot be read as ${encoding}`),
+    })
+  }
 })
 
 test('membership by DNS needs its name, and the port of the Tomcats', async t => {

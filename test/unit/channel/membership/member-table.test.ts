@@ -62,7 +62,7 @@ test('a heartbeat makes nobody a member: it leads to a dial, and the answer to t
   t.deepEqual(take(), [{ kind: 'dial', endpoint: a }])
   t.deepEqual(it.members, [])
   t.true(join(it, a, 5))
-  t.deepEqual(take(), [{ kind: 'added', member: a, protocol: 1, isBack: false }])
+  t.deepEqual(take(), [{ kind: 'added', member: a, isBack: false }])
   t.deepEqual(it.members, [a])
   t.true(it.heard(beat(a, 2), 'datagram', 6))
 })
@@ -384,7 +384,7 @@ test('whoever answers at an address supersedes the life that was there', t => {
   t.true(join(it, fresh, 5))
   t.deepEqual(take(), [
     { kind: 'disappeared', member: old, reason: 'superseded' },
-    { kind: 'added', member: fresh, protocol: 1, isBack: false },
+    { kind: 'added', member: fresh, isBack: false },
   ])
   t.is(it.standing(old.id), 'superseded')
   it.heard(beat(old, 50), 'datagram', 6)

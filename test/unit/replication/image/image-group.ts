@@ -1,5 +1,5 @@
 import { decodeText } from '../../../../lib/channel/wire/text.js'
-import { type DerivedTables, derivedTables } from '../../../../lib/replication/image/copy-image.js'
+import type { DerivedTables } from '../../../../lib/replication/image/copy-image.js'
 import type { ReplicaOptionsInput } from '../../../../lib/replication/model/options.js'
 import type { RecordKey } from '../../../../lib/replication/model/record-key.js'
 import { MAX_INACTIVE, type RecordChange } from '../../../../lib/replication/model/record-store.js'
@@ -42,14 +42,14 @@ export class ImageGroup {
       onTransfer: (phase, _donor, reason) => phase === 'finished' && ways.push(reason ?? 'image'),
       created(replica) {
         own = replica
-        derivedTables.set(replica, {
+        replica.image.tables = {
           release: '1',
           bytesMax: Infinity,
           queueBytes: Infinity,
           obstacle: () => undefined,
           image: image => index.image(image, userOf),
           ...tables,
-        })
+        }
       },
     })
     return { replica, index, ways }

@@ -2,7 +2,7 @@ import test from 'ava'
 import { MessageTooLargeError } from '../../../../lib/base/errors.js'
 import type { DeltaManager } from '../../../../lib/sessions/session/delta-manager.js'
 import type { SessionEvents } from '../../../../lib/sessions/session/session-manager.js'
-import { loneManager } from '../../../helpers/lone-manager.js'
+import { memoryMember } from '../../../helpers/memory-member.js'
 import { CountingRandom } from '../../../helpers/memory-record-store.js'
 import { oneManager, twoManagers } from '../../../helpers/session-managers.js'
 
@@ -245,8 +245,7 @@ test('a member that stops ends its sessions only with expireSessionsOnShutdown',
 test('a manager finds the sessions that were stored before it started', t => {
   const { sessions, store, clock } = oneManager()
   const { id } = sessions.create()
-  const late = loneManager({ store, clock, random: new CountingRandom(99), onChange: store.onChange })
-  late.start()
+  const { sessions: late } = memoryMember({ store, clock, random: new CountingRandom(99), onChange: store.onChange })
   t.is(late.find(id)?.id, id)
   t.is([...late].length, 1)
 })

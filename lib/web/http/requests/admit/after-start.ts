@@ -7,11 +7,8 @@ import { isResponseOver, setHead } from '../respond/held-response.js'
 import { UNAVAILABLE } from '../respond/refusal.js'
 import type { SessionHost } from '../session-host.js'
 
-/** These options, with a cluster that may still be starting. */
-export type WithLazyCluster<Options> = Omit<Options, 'cluster'> & {
-  /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Requests wait for its start. */
-  readonly cluster: Lazy<SessionHost>
-}
+/** These options, once their cluster has started. */
+export type Started<Options> = Options & { readonly cluster: SessionHost }
 
 /** An {@link EagerStart} for which Node's responses can wait. */
 export class AfterStart<T, Host extends object = SessionHost> extends EagerStart<T, Host> {
@@ -27,13 +24,13 @@ export class AfterStart<T, Host extends object = SessionHost> extends EagerStart
 }
 
 /** A gate for these options. `check` finds wrong options at once, as far as that needs no cluster. */
-export function gateAfterStart<Options extends { readonly cluster: SessionHost }, Gate>(
-  options: WithLazyCluster<Options>,
+export function gateAfterStart<Options extends { readonly cluster: Lazy<SessionHost> }, Gate>(
+  options: Options,
   check: (options: Options) => void,
-  make: (options: Options) => Gate,
+  make: (options: Started<Options>) => Gate,
 ): AfterStart<Gate> {
-  check(options as unknown as Options)
-  return new AfterStart(options.cluster, cluster => make({ ...options, cluster } as unknown as Options))
+  check(options)
+  return new AfterStart(options.cluster, cluster => make({ ...options, cluster }))
 }
 
 /** The warning `TRIBELINE_START_FAILED` says why. */

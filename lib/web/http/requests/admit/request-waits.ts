@@ -1,6 +1,5 @@
 import type { IncomingMessage } from 'node:http'
 import { SessionUnavailableError } from '../../../../base/errors.js'
-import { queueOf } from '../../../../base/load/member-load.js'
 import type { RequestQueue } from '../../../../base/load/request-queue.js'
 import { pauseConnection } from '../../../../base/load/waiting-request.js'
 import { NodeClock, steadyMs } from '../../../../base/runtime/node-clock.js'
@@ -51,7 +50,7 @@ export class RequestWaits {
 
   constructor(deps: WaitsDeps) {
     this.#deps = deps
-    this.#queue = queueOf(deps.sessions.manager)
+    this.#queue = deps.sessions.manager.memberLoad?.queue
   }
 
   /** Returns no promise if there is nothing to wait for. Never rejects. */
@@ -93,7 +92,7 @@ export class RequestWaits {
     if (turn === undefined) return admission
     await turn
     const { sessions } = this.#deps
-    if (sessions.isStopped) return this.unavailable('stopped')
+    if (sessions.manager.isStopped) return this.unavailable('stopped')
     return (await untilFresh(sessions)) ? admission : this.unavailable('stalled')
   }
 
@@ -103,16 +102,16 @@ export class RequestWaits {
     const seen = readYourWrites?.cookie.read(client.header('cookie')) ?? NONE_SEEN
     const unseen = readYourWrites?.unseen(seen)
     const isComplete = unseen === undefined && readYourWrites?.awaited(seen) === undefined
-    if (!isComplete || sessions.whenFresh() !== undefined) return this.#catchUp(client, seen, unseen)
+    if (!isComplete || sessions.manager.whenFresh() !== undefined) return this.#catchUp(client, seen, unseen)
     if (sessions.hasAllLocally) return { kind: 'proceed', unseen: ALL_SEEN, isStale: false, seen }
     return this.#load(client, seen, PROCEED)
   }
 
   async #catchUp(client: Client, seen: SeenCookies, { lacking, refused }: Unseen = ALL_SEEN): Promise<Admission> {
     const { readYourWrites, sessions, stats } = this.#deps
-    if (sessions.isStopped) return this.unavailable('stopped')
+    if (sessions.manager.isStopped) return this.unavailable('stopped')
     const beganMs = steadyMs()
-    if (sessions.whenFresh() !== undefined) stats.waits++
+    if (sessions.manager.whenFresh() !== undefined) stats.waits++
     const wasFresh = await untilFresh(sessions)
     const isStale = wasFresh && (await readYourWrites?.catchUp(lacking, readYourWrites.awaited(seen))) === false
     const isFresh = wasFresh && (await untilFresh(sessions))
@@ -126,7 +125,7 @@ export class RequestWaits {
       isStale,
     })
     // A write that ended with all members of an earlier group is no sign of an overload.
-    if (isStale && admission.kind === 'proceed' && lacking.some(({ token }) => sessions.isAwaited(token)))
+    if (isStale && admission.kind === 'proceed' && lacking.some(({ token }) => sessions.manager.isAwaited(token)))
       countStale(sessions)
     return admission
   }
@@ -174,7 +173,7 @@ export class RequestWaits {
       if (!ids.some(id => this.#deps.sessions.isUnknown(id))) return admitted
       return loadsLeft > 1 ? this.#loadIds(ids, tokens, admitted, loadsLeft - 1) : this.unavailable()
     }
-    const loads = ids.map(id => this.#deps.sessions.load(id, tokens)).filter(load => load !== undefined)
+    const loads = ids.map(id => this.#deps.sessions.manager.load?.(id, tokens)).filter(load => load !== undefined)
     if (loads.length === 0) return open(admitted.isStale)
     this.#deps.stats.waits++
     const beganMs = steadyMs()
@@ -192,7 +191,7 @@ export class RequestWaits {
 
   unavailable(symptom: UnavailableCause = 'read_failed'): Admission {
     countUnavailable(this.#deps.sessions, symptom)
-    this.#deps.stats.unavailable = (this.#deps.stats.unavailable ?? 0) + 1
+    this.#deps.stats.unavailable++
     return { kind: 'unavailable', ...UNAVAILABLE }
   }
 }

@@ -7,6 +7,7 @@ import type { Admission } from '../admit/admission.js'
 import { hasChanges } from '../commit/request-writes.js'
 import { beforeHeaders, guardHeaders } from '../respond/node-headers.js'
 import { describesResult, type OwnResponse } from '../respond/refusal.js'
+import type { Occasion } from '../session-exchange.js'
 import { SECRET_NAMES, type SessionGate } from '../session-gate.js'
 import { ExchangeWithMethods } from '../use/exchange-methods.js'
 import type { RequestSession } from '../use/request-session.js'
@@ -101,10 +102,10 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
   }
 
   /** Writes the changes, and resolves with the `Set-Cookie` values when they are acknowledged. Ask `refusal` afterwards. */
-  async finish(): Promise<readonly string[]> {
+  async finish(occasion: Occasion = 'body'): Promise<readonly string[]> {
     this.#calls = Math.max(0, this.#calls - 1)
     if (this.#calls === 0) endUse(this)
-    const cookies = await new Promise<readonly string[]>(resolve => this.conclude(resolve))
+    const cookies = await new Promise<readonly string[]>(resolve => this.conclude(occasion, resolve))
     this.areHeadersSent = this.#calls === 0
     this.stage = this.areHeadersSent ? 'final' : 'taken'
     if (this.privateCookies !== undefined) this.guardLater(this.privateCookies)
@@ -122,14 +123,14 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
   }
 
   /** Each call needs the cookies, because nobody knows whose response the client gets. */
-  override commitAndTakeCookies(occasion: 'head' | 'end'): readonly string[] {
+  override commitAndTakeCookies(occasion: Occasion): readonly string[] {
     return this.commitForCookies(occasion)
   }
 
   /** {@link finish} for a response. Returns it with the cookies, or a refusal in its place. */
   async complete(response: Response): Promise<Response> {
-    this.isResponseComplete = isFixed(response) ? isPlainText(response) : response.body === null
-    const cookies = await this.finish()
+    const isComplete = isFixed(response) ? isPlainText(response) : response.body === null
+    const cookies = await this.finish(isComplete ? 'end' : 'body')
     const refusal = this.refusal(response.status)
     if (refusal !== undefined) return this.withCookies(responseOf(refusal, response), cookies)
     // Nobody can construct a copy of a network error or of an upgrade.
@@ -223,7 +224,7 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     await new Promise<void>(resolve =>
       this.writes.whenFresh(() => {
         // With `detect: 'get'` or `'all'`, a second commit would write everything again.
-        if (hasChanges(this.#current)) this.commit('end')
+        if (hasChanges(this.#current)) this.commit('body')
         resolve()
       }),
     )

@@ -26,9 +26,6 @@ export interface RequestLoginOptions extends LoginOptions {
   readonly keep?: RegenerateOptions['keep']
 }
 
-/** Also accepts the options, because a session type that was written for the first release accepts only these. */
-type RegenerateCallback = SessionCallback & RegenerateOptions
-
 /**
  * What `req.session` can do beyond {@link Session}. Methods that take a callback do so as in express-session, for
  * Passport and similar libraries: errors go to the callback, and the method returns the session.
@@ -42,7 +39,7 @@ export interface RequestSessionMethods {
    */
   regenerate(options?: RegenerateOptions | readonly string[]): RequestSession
   /** As above, with a callback, which can still read the old session object and copy attributes from it. */
-  regenerate(callback: RegenerateCallback): RequestSession
+  regenerate(callback: SessionCallback): RequestSession
   /** As above, with options and a callback. */
   regenerate(options: RegenerateOptions | readonly string[] | undefined, callback: SessionCallback): RequestSession
   /**

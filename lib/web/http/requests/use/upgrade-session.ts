@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import type { Session } from '../../../../sessions/session/session.js'
-import type { AfterStart, WithLazyCluster } from '../admit/after-start.js'
+import type { AfterStart } from '../admit/after-start.js'
 import { NodeRequest } from '../exchanges/node-request.js'
 import { gateOf, type SessionGate } from '../session-gate.js'
 import type { ClusterSessionOptions } from '../session-options.js'
@@ -33,9 +33,7 @@ import { SignOnVisit } from './sign-on.js'
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
-export function upgradeSession(
-  options: WithLazyCluster<ClusterSessionOptions>,
-): (req: IncomingMessage) => Promise<Session | undefined> {
+export function upgradeSession(options: ClusterSessionOptions): (req: IncomingMessage) => Promise<Session | undefined> {
   return upgradesThrough(gateOf<IncomingMessage>(options))
 }
 
@@ -54,7 +52,7 @@ export function upgradesThrough(
     if (admission.kind !== 'proceed') return refuse(req)
     // If the request has several session cookies, the wait may have changed which of them names a live session.
     const { id } = gate.read(cookie)
-    const session = id === undefined ? undefined : gate.sessions.find(id, gate.view(req.url ?? '/', req))
+    const session = id === undefined ? undefined : gate.sessions.manager.find(id, gate.view(req.url ?? '/', req))
     session?.touch()
     if (session === undefined || gate.signOn?.asksAlways !== true) return session
     const visit = new SignOnVisit(gate.signOn, cookie)

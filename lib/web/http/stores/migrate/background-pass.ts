@@ -1,6 +1,7 @@
 import { InvalidOptionError } from '../../../../base/errors.js'
 import type { Clock } from '../../../../base/runtime/runtime.js'
 import { Warnings } from '../../../../base/warnings.js'
+import type { DeltaManager } from '../../../../sessions/session/delta-manager.js'
 import { isTemporary } from '../../../../sessions/session/temporary.js'
 import { type IdSource, type List, Listing } from './listing.js'
 import type { MigrationStatus, MigrationsDeps } from './migrations.js'
@@ -22,7 +23,8 @@ const [BATCH_CPU_MAX_MS, LIST_CPU_MAX_MS] = [200, 2_000]
 /** What a check has found. `used`: the old store has the session, and a request has used its copy. `no room`: it was not copied. */
 export type Finding = 'used' | 'unused' | 'no room' | 'absent'
 
-interface PassDeps extends Pick<MigrationsDeps, 'clock' | 'random' | 'sessions'> {
+interface PassDeps extends Pick<MigrationsDeps, 'clock' | 'random'> {
+  readonly sessions: DeltaManager
   readonly prefix: string
   /** The ids in the old store, without the prefix. */
   readonly listOld: IdSource
@@ -57,7 +59,7 @@ export class BackgroundPass {
   }
 
   get #isStopped(): boolean {
-    return this.#deps.sessions.isStopped === true
+    return this.#deps.sessions.isStopped
   }
 
   async #repeat(): Promise<void> {
@@ -79,7 +81,7 @@ export class BackgroundPass {
 
   async #pass(): Promise<void> {
     const { clock, prefix, random, sessions } = this.#deps
-    const now: Start = { startedAtMs: Math.floor(clock.wall()), copied: new Set(await sessions.scan?.(prefix)) }
+    const now: Start = { startedAtMs: Math.floor(clock.wall()), copied: new Set(await sessions.scan(prefix)) }
     const list = await this.#paced(0, LIST_CPU_MAX_MS, () => this.#list(now))
     await pause(clock, GRACE_MS)
     const { startedAtMs, copied } = list?.before ?? now

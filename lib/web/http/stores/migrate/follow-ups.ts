@@ -3,6 +3,7 @@ import { upTo } from '../../../../base/collections/up-to.js'
 import type { RecordChange } from '../../../../replication/model/record-store.js'
 import { ignoringArrivals } from '../../../../sessions/contract/change-listeners.js'
 import { isAttribute } from '../../../../sessions/session/attribute-scope.js'
+import type { DeltaManager } from '../../../../sessions/session/delta-manager.js'
 import { ENDS_AT, idIn, PUBLIC_ID } from '../../../../sessions/session/session.js'
 import { clusterTimeOf } from '../../../../sessions/session/session-environment.js'
 import { whyOf } from '../../../../sessions/session/session-invalidation.js'
@@ -16,6 +17,7 @@ const RETRY_MS = 1_000
 const DELETING_MAX = 10_000
 
 interface FollowUpsDeps extends MigrationsDeps {
+  readonly sessions: DeltaManager
   readonly tag: string
   /** Writes the cluster's state of a session to the old store, unless that state has the digest `known`. */
   write(id: string, known: string | undefined): Promise<unknown>
@@ -86,7 +88,7 @@ export class FollowUps {
   #attempt(id: string): Promise<unknown> {
     const { clock, sessions } = this.#deps
     const deleted = this.#deps.delete(id)
-    const again = (): void => void (sessions.isStopped !== true && this.#deleting.has(id) && this.#attempt(id))
+    const again = (): void => void (!sessions.isStopped && this.#deleting.has(id) && this.#attempt(id))
     deleted.then(
       () => this.#deleting.delete(id),
       () => clock.setTimer(RETRY_MS, again),

@@ -1,4 +1,4 @@
-import { InvalidOptionError, SessionUnavailableError } from '../../../../base/errors.js'
+import { SessionUnavailableError } from '../../../../base/errors.js'
 import { warn } from '../../../../base/warnings.js'
 import { SendError } from '../../../../channel/send-error.js'
 import { digestOf } from '../../../../sessions/session/ids/history-table.js'
@@ -62,20 +62,25 @@ export class Migration implements RunningMigration {
     this.#old = new OldStore(options.store, deps.clock)
     this.followUps = new FollowUps({
       ...deps,
+      sessions: app.sessions.manager,
       tag: this.tag,
       write: (id, known) => this.#writeStored(id, known),
       delete: id => this.delete(id),
     })
     const listOld = async () => (ids === undefined ? await this.#old.ids() : ids ? await ids() : undefined)
     if (options.read === 'store' && deps.channel.local.isClient !== true)
-      this.#pass = new BackgroundPass({ ...deps, prefix, listOld, check: id => this.#check(id) })
+      this.#pass = new BackgroundPass({
+        ...deps,
+        sessions: app.sessions.manager,
+        prefix,
+        listOld,
+        check: id => this.#check(id),
+      })
   }
 
   /** A middleware, its `upgradeSession` and a `TribelineStore` with the same options share one migration. */
   static start(options: MigrateOptions, app: Application): Migration {
     const migrations = Migrations.of(app.sessions.manager)
-    if (migrations === undefined)
-      throw new InvalidOptionError('cluster', 'made by createCluster for migrate', 'another')
     const { deps, running } = migrations
     const known = running.find(
       ({ tag, options: { store, read } }) =>
@@ -92,7 +97,7 @@ export class Migration implements RunningMigration {
   async load(id: string): Promise<Session | undefined> {
     const view = this.options.read === 'store' ? await this.#refresh(id, 'request') : await this.#use(id)
     if (view !== undefined) this.checkTimeouts(storedCookieOf(view)?.lifetimeMs)
-    if (!this.#app.sessions.isPassive(id)) view?.touch()
+    if (!this.#app.sessions.manager.isPassive(id)) view?.touch()
     return view
   }
 
@@ -119,9 +124,9 @@ export class Migration implements RunningMigration {
     if (view.isReadOnly || this.#hasEnded(view)) return
     if (timeouts.ttl === undefined && storedCookieOf(view)?.lifetimeMs === null) throw missingLifetime()
     const [id, state] = [view.id, stateOf(view)]
-    await this.#old.set(this.#sidOf(id), oldDataOf(view, sessions), view.key === undefined)
+    await this.#old.set(this.#sidOf(id), oldDataOf(view, sessions.manager), view.key === undefined)
     // A logout on another member may have come before this write. A cached copy does not show that.
-    if (view.key !== undefined) await sessions.peek(id)
+    if (view.key !== undefined) await sessions.manager.peek(id)
     if (this.#hasEnded(view)) await this.delete(id)
     else this.#mark(view, state)
   }
@@ -133,7 +138,7 @@ export class Migration implements RunningMigration {
   }
 
   async touch(view: Session): Promise<void> {
-    await this.#old.touch(this.#sidOf(view.id), oldDataOf(view, this.#app.sessions))
+    await this.#old.touch(this.#sidOf(view.id), oldDataOf(view, this.#app.sessions.manager))
   }
 
   async delete(id: string): Promise<void> {
@@ -156,7 +161,7 @@ export class Migration implements RunningMigration {
   /** The record of a view can also be gone because another member's copy of the same session has replaced it. */
   #hasEnded(view: Session): boolean {
     const { sessions } = this.#app
-    return view.isInvalidated || sessions.isOutdated(sessions.find(view.id) ?? view)
+    return view.isInvalidated || sessions.isOutdated(sessions.manager.find(view.id) ?? view)
   }
 
   #mark(view: Session, state: string, isUsed = true): void {
@@ -168,12 +173,12 @@ export class Migration implements RunningMigration {
     const view = await this.#find(id)
     if (view === undefined || !isUnused(view)) return view
     this.#mark(view, stateOf(view))
-    await this.#app.sessions.commit(view, { detect: 'set' })
+    await this.#app.sessions.manager.commit(view, { detect: 'set' })
     return await this.#find(id)
   }
 
   async #writeStored(id: string, known?: string): Promise<void> {
-    const view = this.#app.sessions.find(id, this.#app.view)
+    const view = this.#app.sessions.manager.find(id, this.#app.view)
     if (view !== undefined && stateOf(view) !== known) await this.write(view)
   }
 
@@ -181,9 +186,9 @@ export class Migration implements RunningMigration {
   async #find(id: string): Promise<Session | undefined> {
     const { sessions, view } = this.#app
     if (!(await untilFresh(sessions))) throw pausedTooOften()
-    if (sessions.isUnknown(id)) await sessions.peek(id)
+    if (sessions.isUnknown(id)) await sessions.manager.peek(id)
     if (sessions.isUnknown(id)) throw new SessionUnavailableError()
-    return sessions.find(id, view)
+    return sessions.manager.find(id, view)
   }
 
   async #readOld(id: string, by: Reader): Promise<OldData | undefined> {
@@ -195,7 +200,7 @@ export class Migration implements RunningMigration {
   /** For the background pass. A copy that matches is not written, so it does not live longer. */
   async #check(id: string): Promise<Finding> {
     const { sessions, timeouts } = this.#app
-    if ((await sessions.peek(id)) === 'stale') throw new SessionUnavailableError()
+    if ((await sessions.manager.peek(id)) === 'stale') throw new SessionUnavailableError()
     const view = await this.#find(id)
     if (view === undefined) {
       if ((await this.#migrations.fullness()) < COPY_BELOW) return findingOf(await this.#refresh(id, 'pass'))
@@ -207,7 +212,7 @@ export class Migration implements RunningMigration {
     }
     const data = await this.#readOld(id, 'pass')
     const isOwn = markIn(view.reserved(MIGRATED))[0] === this.tag
-    if (data === undefined ? !isOwn : isOwn && !matchOld(view, data, sessions, timeouts)) {
+    if (data === undefined ? !isOwn : isOwn && !matchOld(view, data, sessions.manager, timeouts)) {
       this.#dropOthers(id, view)
       return isOwn ? findingOf(view) : 'absent'
     }
@@ -224,7 +229,7 @@ export class Migration implements RunningMigration {
       const before = versionOf(await this.#find(id))
       const data = await this.#readOld(id, by)
       await this.#find(id)
-      const view = this.#app.sessions.find(id, this.#app.view)
+      const view = this.#app.sessions.manager.find(id, this.#app.view)
       if (versionOf(view) !== before) continue
       const written = data === undefined ? view?.invalidate({ why: 'expired' }) : this.#copy(id, view, data, by)
       if (written === undefined) break
@@ -240,12 +245,12 @@ export class Migration implements RunningMigration {
     const formerUser = logins.namedIn(view.pendingDelta)
     const wasUsed = found !== undefined && !isUnused(found)
     const isMarked = view.reserved(MIGRATED) !== undefined && (wasUsed || by === 'pass')
-    if (!matchOld(view, data, sessions, timeouts) && isMarked) return undefined
+    if (!matchOld(view, data, sessions.manager, timeouts) && isMarked) return undefined
     const user = logins.namedIn(view.pendingDelta)
     // The user has logged in on a server of step 0, so no limit may refuse that now.
     if (user !== formerUser) view.principal = user
     this.#mark(view, stateOf(view), wasUsed || by === 'request')
-    return sessions.commit(view, { storeEmpty: true, detect: 'set', merge: 'attribute' })
+    return sessions.manager.commit(view, { storeEmpty: true, detect: 'set', merge: 'attribute' })
   }
 
   /** Removes a copy that has expired, or that is hidden because two members have copied the session at the same moment. */

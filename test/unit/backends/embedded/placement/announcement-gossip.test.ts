@@ -26,7 +26,7 @@ for (const [when, isLargeGroup, isStarting, expected] of [
     const gossip = new AnnouncementGossip({
       clock: { monotonic: () => 0 },
       rules: ALL_PLACEMENT_RULES,
-      topic: { isLargeGroup, local: { id: 'self' } },
+      topic: { group: { isLargeGroup }, local: { id: 'self' } },
       introductions: { knows: () => true },
       announcements,
       send: (note: Note) => told.push(...(note.kind === 'announcements' ? note.all.map(({ id }) => id) : [])),

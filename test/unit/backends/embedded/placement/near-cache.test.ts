@@ -4,6 +4,7 @@ import { OpeningTimes, openingId, partitionOfKey } from '../../../../../lib/back
 import { SharedTicks } from '../../../../../lib/replication/copy/shared-ticks.js'
 import { HybridClock } from '../../../../../lib/replication/model/hybrid-clock.js'
 import { loneReplica } from '../../../../helpers/lone-replica.js'
+import { SMALL_TOPIC } from '../../../../helpers/small-group.js'
 import { VirtualClock } from '../../../../helpers/virtual-clock.js'
 
 const PARTITION = 5
@@ -19,7 +20,15 @@ function loneGuests(recordsMax: number): NearCache {
     random: { uint32: () => 7, bytes: length => new Uint8Array(length) },
     partitions: {
       receive: () => 'rejected',
-      topic: { name: 't', local, members: [], clusterTime: () => clock.wall(), send: () => {}, close: () => {} },
+      topic: {
+        ...SMALL_TOPIC,
+        name: 't',
+        local,
+        members: [],
+        clusterTime: () => clock.wall(),
+        send: () => {},
+        close: () => {},
+      },
       options: { partitions: 16, backupCopies: 1, backupChoice: 'spread' },
       ticks: new SharedTicks(clock, { tickMs: 100, stallFenceMs: 1_000 }),
       isClosed: false,

@@ -3,6 +3,7 @@ import { bodyOf, PartitionTopic } from '../../../../../lib/backends/embedded/pla
 import type { Topic } from '../../../../../lib/channel/topic.js'
 import { decodeMessage, encodeMessage } from '../../../../../lib/replication/messages/message-codec.js'
 import type { ReplicationMessage } from '../../../../../lib/replication/messages/messages.js'
+import { SMALL_TOPIC } from '../../../../helpers/small-group.js'
 
 test('a slow member gets only the first and the latest repair message of each kind', t => {
   const sent: ReplicationMessage[] = []
@@ -14,7 +15,7 @@ test('a slow member gets only the first and the latest repair message of each ki
     acks.push(() => settled?.({ outcome: 'met', wanted: 1, received: 1, applied: 0, faulty: [] }))
   }
   const topic = new PartitionTopic(
-    { name: 't', local, members: [member], clusterTime: () => 0, send, close() {} },
+    { ...SMALL_TOPIC, name: 't', local, members: [member], clusterTime: () => 0, send, close() {} },
     0,
     1,
   )

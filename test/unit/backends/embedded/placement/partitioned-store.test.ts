@@ -7,6 +7,7 @@ import type { Topic } from '../../../../../lib/channel/topic.js'
 import { decodeText, encodeText } from '../../../../../lib/channel/wire/text.js'
 import { HybridClock } from '../../../../../lib/replication/model/hybrid-clock.js'
 import { compareStamps } from '../../../../../lib/replication/model/stamp.js'
+import { SMALL_TOPIC } from '../../../../helpers/small-group.js'
 import { VirtualClock } from '../../../../helpers/virtual-clock.js'
 
 /** The store of a member without others, and its clock. It has opened all its partitions. */
@@ -18,6 +19,7 @@ function loneStore(
   const local = { id: '1'.repeat(32), name: 'a', host: 'h', port: 1 }
   const receipt = { outcome: 'met', wanted: 0, received: 0, applied: 0, faulty: [] } as const
   const topic: Topic = {
+    ...SMALL_TOPIC,
     name: 't',
     local,
     members: [],

@@ -31,7 +31,7 @@ test('who names another member is elsewhere, whatever the format; who names none
 
 test('options out of range are refused in one sentence', t => {
   const cluster = oneManager()
-  const refused = (options: Partial<SessionOptions<unknown>>, message: RegExp): void => {
+  const refused = (options: Omit<SessionOptions<unknown>, 'cluster'>, message: RegExp): void => {
     const error = t.throws(() => new SessionGate({ cluster, secret: 'x', ...options }), { code: 'INVALID_OPTION' })
     t.regex(error?.message ?? '', message)
   }
