@@ -1,7 +1,10 @@
-import type { MemberId } from './membership/member.js'
+import type { Member, MemberId } from './membership/member.js'
 
 /** What the membership knows of the whole group. The coordinator provides it, and every topic hands it on. */
 export interface GroupView {
+  readonly local: Member
+  /** The others, ordered by name. */
+  readonly members: readonly Member[]
   /** Whether most members' heartbeats come seldom. */
   readonly isOnRing: boolean
   /** Whether the group is so large that messages for all must be rare and short; see `membership.ringAbove`. */
@@ -12,8 +15,25 @@ export interface GroupView {
   readonly clockLeadMs: number
   /** The members that have owed a response for a second or more, and for how many milliseconds. */
   readonly silent: ReadonlyMap<MemberId, number>
+  /** Members that were declared dead and are still remembered. */
+  readonly absent: readonly Member[]
+  /** The servers that other members have named, and that have not responded to this one yet. */
+  readonly unmet: readonly Member[]
+  /** `name at address` of each server that is running, but to which this member cannot connect. */
+  readonly unreachable: readonly string[]
+  /** Set if this member has guessed the wrong address, or cannot announce it by multicast: a sentence without its name. */
+  readonly addressProblem: string | undefined
+  /** Whether this member has synchronized with the group's clock. */
+  readonly clockSettled: boolean
+  /** Equal on members that see the same members. */
+  viewHash(): string
   /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be isolated. */
   hasEnded(id: MemberId): boolean
+  /** Whether a member said goodbye after a drain, or before it had joined. */
+  hasLeftExcused(id: MemberId): boolean
+  clusterTime(): number
+  /** Sends the next heartbeat to all members now, for an advertisement that cannot wait; rate-limited. */
+  kick(): void
   /** Exchanges heartbeats with all members now and for a while, unless the group is large. */
   endCalm(): void
   /**

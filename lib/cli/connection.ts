@@ -85,7 +85,7 @@ async function membersFound(channel: Channel, clock: Clock): Promise<boolean> {
     const { length } = channel.hosts
     if (length !== known) changedMs = nowMs
     known = length
-    if (known > 0 && nowMs - changedMs >= (channel.unmet.length > 0 ? BUSY_MS : QUIET_MS)) return true
+    if (known > 0 && nowMs - changedMs >= (channel.group.unmet.length > 0 ? BUSY_MS : QUIET_MS)) return true
     if (known === 0 && nowMs >= FIND_MS) return false
   }
 }

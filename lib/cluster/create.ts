@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer'
 import { watchExit } from '../base/exit-watch.js'
 import { Log } from '../base/log.js'
 import { withoutContext } from '../base/runtime/no-context.js'
-import type { Runtime } from '../base/runtime/runtime.js'
+import type { Clock, Runtime } from '../base/runtime/runtime.js'
 import { Scheduler } from '../base/runtime/scheduler.js'
 import { held } from '../base/runtime/time-limit.js'
 import { Channel } from '../channel/channel.js'
@@ -16,9 +16,10 @@ import {
   type ResolvedClusterOptions,
   resolveClusterOptions,
 } from './cluster-options.js'
-import { catchEarlyStop } from './early-stop.js'
 import { modeOf, optionsFor, runtimeFor, warnOfMode } from './modes.js'
 import { warnOfFolder } from './persist-warnings.js'
+import { activeListeners } from './signal-conflicts.js'
+import { EXIT_CODES } from './stop-signals.js'
 
 type Role = Pick<Member, 'isGuest' | 'isClient' | 'isSessionServer'> & { readonly isCommand?: boolean }
 
@@ -168,4 +169,20 @@ function channelOf(options: ClusterOptions, role: Role): Parts {
     stopped()
     throw error
   }
+}
+
+/**
+ * Linux drops a signal to process 1 of a container if it has no listener, and applications add theirs after the start. So SIGTERM
+ * ends a starting member, as it does in any other process. This listener must not stay, because signal-exit acts only without others.
+ */
+function catchEarlyStop(clock: Clock, started: Promise<unknown>): void {
+  if (process.pid !== 1 || activeListeners('SIGTERM') > 0) return
+  const events: NodeJS.EventEmitter = process
+  const stop = (): void => process.exit(EXIT_CODES.SIGTERM)
+  const remove = (): void => void events.off('SIGTERM', stop).off('newListener', listenerAdded)
+  const listenerAdded = (): void => queueMicrotask(() => activeListeners('SIGTERM') > 1 && remove())
+  events.on('SIGTERM', stop).on('newListener', listenerAdded)
+  // One turn later, so that a pending signal still reaches a listener that the application adds at once.
+  const removeSoon = (): void => clock.soon(remove)
+  started.then(removeSoon, removeSoon)
 }

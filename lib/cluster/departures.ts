@@ -1,29 +1,23 @@
-import type { Member, MemberId } from '../channel/membership/member.js'
-import type { DisappearedReason } from '../channel/membership/member-table-types.js'
-import type { RpcChannel, RpcHandler } from '../channel/rpc/rpc-channel.js'
+import type { Channel } from '../channel/channel.js'
+import type { MemberId } from '../channel/membership/member.js'
+import type { RpcChannel } from '../channel/rpc/rpc-channel.js'
 
 /** A member that has not responded after this counts as one that stays. */
 const RESPONSE_MS = 1_000
 /** So many are remembered after they have left. */
 const GONE_MAX = 16
 
-interface DeparturesChannel {
-  readonly members: readonly Member[]
-  rpc(name: string, handler: RpcHandler): RpcChannel
-  on(event: 'memberDisappeared', listener: (member: Member, reason: DisappearedReason) => void): unknown
-}
-
 /**
  * Knows which other members drain, because a hand-over to them saves nothing. A request says that its sender leaves, and the
  * response says whether the receiver does. So two members that begin at the same moment still learn of each other.
  */
 export class Departures {
-  readonly #channel: DeparturesChannel
+  readonly #channel: Channel
   readonly #rpc: RpcChannel
   #others: ReadonlySet<MemberId> = new Set()
   #isAnnounced = false
 
-  constructor(channel: DeparturesChannel) {
+  constructor(channel: Channel) {
     this.#channel = channel
     this.#rpc = channel.rpc('~departures', (_request, from) => {
       this.#add(from.id)

@@ -47,7 +47,7 @@ export class EarlyPubSubs {
     this.#unwatchExit?.()
     for (const { name, pubsub } of this.#opened) {
       try {
-        channel.adoptPubSub(name, pubsub)
+        channel.pubsubs.adopt(name, pubsub)
       } catch (error) {
         warn('TRIBELINE_START_FAILED', `${EFFECT} for ${name}: ${(error as Error).message}`)
       }

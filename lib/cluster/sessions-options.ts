@@ -15,7 +15,6 @@ import {
   type DeltaManagerOptions,
   MANAGER_NAMES,
   resolveDeltaManagerOptions,
-  type StoredAckOptions,
 } from '../sessions/session/delta-manager-options.js'
 
 /** When the other members get changes. */
@@ -31,8 +30,7 @@ export interface BackupTimeOptions {
 
 /** The options `sessions` of `createCluster`. */
 export interface SessionsOptions
-  extends Omit<DeltaManagerOptions, 'ack'>,
-    StoredAckOptions,
+  extends DeltaManagerOptions,
     SessionPlacementOptions,
     SessionLimitOptions,
     BackupTimeOptions {
@@ -177,7 +175,7 @@ function storageOf({ storage, home, manager, ack }: SessionsOptions): SessionSto
   return storage
 }
 
-function collectingOf(given: BackupTimeOptions, ack: StoredAckOptions['ack']): OutboxOptions | undefined {
+function collectingOf(given: BackupTimeOptions, ack: DeltaManagerOptions['ack']): OutboxOptions | undefined {
   const { backupIntervalMs: intervalMs, backupTrigger: records } = resolve(TIME_RULES, given, 'sessions.')
   if (intervalMs === 0 && records > 0) {
     throw new InvalidOptionError('sessions.backupIntervalMs', 'above 0, because sessions.backupTrigger is', intervalMs)

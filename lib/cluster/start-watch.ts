@@ -1,11 +1,14 @@
+import { pm2Settings } from '../base/runtime/node-supervisor.js'
 import type { Clock, Runtime, Timer } from '../base/runtime/runtime.js'
 import type { Channel } from '../channel/channel.js'
 import type { Readiness } from '../replication/repair/readiness.js'
 import type { StartupProblem } from '../web/http/service/readiness.js'
 import type { ClusterLog } from './cluster-log.js'
-import { pm2Risks } from './pm2-check.js'
 import type { SessionLayer } from './session-layer.js'
 import { listed, problemOf } from './startup-problems.js'
+
+/** Below this, a handover of many sessions on a busy host may not finish. */
+const KILL_TIMEOUT_MIN_MS = 5_000
 
 const REPORT_AFTER_MS = 5_000
 /** After a disk read, the members exchange digests before the copy begins. No progress shows in that time. */
@@ -202,4 +205,19 @@ function awaitedAtStart(
   // Members that start together have nothing to copy.
   if (!replica.ready && replica.transferProgress === 0) return `a response from ${listed(donors)}`
   return `${listed(donors)} to respond and to finish copying`
+}
+
+/** Why `pm2 reload` is likely to lose sessions that are only in the memory of this host, each with its remedy. */
+function pm2Risks(): string[] {
+  const settings = pm2Settings()
+  if (settings === undefined) return []
+  const { isClusterMode, killTimeoutMs, signal } = settings
+  if (!isClusterMode)
+    return ["In fork mode, PM2 stops the old process before it starts the new one: set exec_mode to 'cluster'"]
+  const risks: string[] = []
+  if (process.listenerCount(signal) === 0)
+    risks.push(`Nothing handles ${signal}: call drainOnSignal(), or cluster.drain() in a handler of your own`)
+  if (killTimeoutMs < KILL_TIMEOUT_MIN_MS)
+    risks.push(`A kill_timeout of ${killTimeoutMs} ms is too short for many sessions or a busy host: set it to 30000`)
+  return risks
 }

@@ -111,7 +111,7 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
 
   /** Resolves when this member has the entries of the others. `track` need not wait for it. */
   get ready(): Promise<void> {
-    return this.#entries.ready
+    return this.stored.ready
   }
 
   /**

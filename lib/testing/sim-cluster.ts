@@ -1,4 +1,4 @@
-import { forgetStreams, retireHost, SimNetwork, type SimNetworkOptions } from './sim-network.js'
+import { SimNetwork, type SimNetworkOptions } from './sim-network.js'
 import type { SimHost } from './sim-process.js'
 import { createSimRuntime, type SimRuntime } from './sim-runtime.js'
 import { Simulator } from './simulator.js'
@@ -206,8 +206,7 @@ export class SimCluster<Node> {
 
   /** A firewall between the two sides forgets their open connections. These go silent; new ones work. @internal */
   forgetConnections(side: readonly string[], other: readonly string[]): void {
-    forgetStreams(
-      this.network,
+    this.network.forgetStreams(
       side.map(name => this.host(name)),
       other.map(name => this.host(name)),
     )
@@ -245,6 +244,6 @@ export class SimCluster<Node> {
     if (this.#dead.push(member) <= DEAD_KEPT) return
     const oldest = this.#dead.shift()!
     oldest.node = undefined
-    if (this.#current.get(oldest.name) === oldest) retireHost(this.network, oldest.host)
+    if (this.#current.get(oldest.name) === oldest) this.network.retireHost(oldest.host)
   }
 }

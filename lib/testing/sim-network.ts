@@ -69,31 +69,8 @@ export interface SimNetworkStats {
   connects: number
 }
 
-let streamsOf: (network: SimNetwork) => Iterable<SimStream>
-let retire: (network: SimNetwork, host: SimHost) => void
-
-/** Frees what is kept for a host whose processes have long been dead. It gets no multicast until it has a process again. */
-export function retireHost(network: SimNetwork, host: SimHost): void {
-  retire(network, host)
-}
-
-/** The open streams between the two sides go silent for good, as if a firewall had restarted. New streams work. */
-export function forgetStreams(network: SimNetwork, side: readonly SimHost[], other: readonly SimHost[]): void {
-  const [ours, theirs] = [side, other].map(hosts => new Set(hosts.map(({ address }) => address)))
-  for (const stream of streamsOf(network)) {
-    const { localAddress, remote } = stream
-    if (ours!.has(localAddress) && theirs!.has(remote.host)) stream.forgetOnTheWay()
-    else if (theirs!.has(localAddress) && ours!.has(remote.host)) stream.forgetOnTheWay()
-  }
-}
-
 /** The hosts and the links between them, with their faults: loss, duplication, reordering, delays and cuts. */
 export class SimNetwork {
-  static {
-    streamsOf = network => network.#streams
-    retire = (network, host) => network.#retire(host)
-  }
-
   /** Counted on and on; not a copy. */
   readonly stats: SimNetworkStats = {
     datagrams: 0,
@@ -391,7 +368,18 @@ export class SimNetwork {
     }
   }
 
-  #retire(host: SimHost): void {
+  /** The open streams between the two sides go silent for good, as if a firewall had restarted. New streams work. */
+  forgetStreams(side: readonly SimHost[], other: readonly SimHost[]): void {
+    const [ours, theirs] = [side, other].map(hosts => new Set(hosts.map(({ address }) => address)))
+    for (const stream of this.#streams) {
+      const { localAddress, remote } = stream
+      if (ours!.has(localAddress) && theirs!.has(remote.host)) stream.forgetOnTheWay()
+      else if (theirs!.has(localAddress) && ours!.has(remote.host)) stream.forgetOnTheWay()
+    }
+  }
+
+  /** Frees what is kept for a host whose processes have long been dead. It gets no multicast until it has a process again. */
+  retireHost(host: SimHost): void {
     this.#retired.add(host)
     for (const stream of this.#streams) {
       if (stream.localAddress !== host.address && stream.remote.host !== host.address) continue

@@ -1,5 +1,4 @@
 import type { Clock, Timer } from '../base/runtime/runtime.js'
-import type { SimCore } from './sim-core.js'
 import { SimRandom } from './sim-random.js'
 import type { Simulator } from './simulator.js'
 
@@ -18,25 +17,14 @@ export interface SimHost {
 /** Wall time of virtual millisecond 0. */
 const EPOCH_MS = 1_700_000_000_000
 
-let onDeathOf: (process: SimProcess) => Set<() => void>
-
-/** Undoes `atDeath`, so that a process that runs for long does not keep all that it ever had open. */
-export function cancelAtDeath(process: SimProcess, run: () => void): void {
-  onDeathOf(process).delete(run)
-}
-
 /**
  * One run of a process. If it is paused (SIGSTOP), its callbacks run when it continues. If it is dead, they never run.
  * While its machine is suspended, its monotonic clock and its timers stop too.
  */
 export class SimProcess {
-  static {
-    onDeathOf = process => process.#onDeath
-  }
-
   readonly host: SimHost
   /** The processor core that it shares with other processes. Without one, code takes no time. */
-  core: SimCore | undefined
+  core: { run(task: () => void): void; handled(bytes: number): void } | undefined
   /** Virtual time as this process sees it; the monotonic one starts somewhere else in every process. */
   readonly clock: Clock
   readonly #sim: Simulator
@@ -139,6 +127,11 @@ export class SimProcess {
   /** Has `run` called when the process dies. */
   atDeath(run: () => void): void {
     if (this.#state !== 'dead') this.#onDeath.add(run)
+  }
+
+  /** Undoes `atDeath`, so that a process that runs for long does not keep all that it ever had open. */
+  cancelAtDeath(run: () => void): void {
+    this.#onDeath.delete(run)
   }
 
   /** Virtual time without that in which the machine was suspended. */

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import type { Endpoint, Stream, StreamEnd, StreamHandlers, Timer } from '../base/runtime/runtime.js'
 import { type SimLink, streamDelayMs } from './sim-link.js'
-import { cancelAtDeath, type SimProcess } from './sim-process.js'
+import type { SimProcess } from './sim-process.js'
 import type { SimRandom } from './sim-random.js'
 import type { Simulator } from './simulator.js'
 
@@ -379,7 +379,7 @@ export class SimStream implements Stream {
 
   #close(end: StreamEnd, later: boolean): void {
     this.#state = 'closed'
-    cancelAtDeath(this.process, this.#die)
+    this.process.cancelAtDeath(this.#die)
     this.#queue = []
     this.#queuedBytes = 0
     this.#inbox = []

@@ -46,8 +46,10 @@ for (const adapter of adapters) {
     const handler: VisitHandler = ({ session }) => {
       for (const name of refused) t.throws(() => (session[name] = 1), { instanceOf: TypeError })
       t.false(Symbol.iterator in session)
-      session.key = { user: 'ann' }
-      return session.key.user
+      // The published declarations lack the internal members, so no cast is needed there.
+      const attributes = session as unknown as { key: { user: string } }
+      attributes.key = { user: 'ann' }
+      return attributes.key.user
     }
     const browser = new Browser(await adapter.serve(t, { cluster: oneManager(), secret }, handler))
     t.is((await browser.get('/')).text, 'ann')

@@ -25,7 +25,9 @@ import { MemoryRecordStore } from './memory-record-store.js'
 import { SMALL_GROUP, SMALL_TOPIC } from './small-group.js'
 
 /** What a test provides. Any part of the manager can be replaced. */
-export interface MemberParts extends SessionEnvironment, Partial<Omit<DeltaManagerDeps, keyof SessionEnvironment>> {
+export interface MemberParts
+  extends Omit<SessionEnvironment, 'clusterMs'>,
+    Partial<Omit<DeltaManagerDeps, 'store' | 'clock' | 'random' | 'onChange'>> {
   readonly name?: string
   /** If set, the users behave as with partitioned sessions. */
   readonly ownership?: () => Ownership | undefined
@@ -34,10 +36,11 @@ export interface MemberParts extends SessionEnvironment, Partial<Omit<DeltaManag
 
 /** A started member with the real manager, history of ids and users, on a store that the test controls. */
 export function memoryMember(
-  parts: MemberParts,
+  given: MemberParts,
   options?: DeltaManagerOptions,
   usersOptions?: UsersOptions,
 ): SessionHost {
+  const parts = { clusterMs: () => given.clock.wall(), ...given }
   const { name = 'node1', store, clock, random, ids = idIndexOf(store, random.uint32()) } = parts
   const { freshness = { fresh: true, epoch: 0, whenFresh: () => undefined } } = parts
   const { ownership = () => ({ isPrimary: true, isInSync: true }), onMember = () => {} } = parts

@@ -2,12 +2,23 @@ import type { GroupView } from '../../lib/channel/group-view.js'
 
 /** A few members that all respond in time, and that have nothing to discover. */
 export const SMALL_GROUP: GroupView = {
+  local: { id: '1'.repeat(32), name: 'a', host: 'h', port: 1 },
+  members: [],
+  clusterTime: () => 0,
+  hasLeftExcused: () => false,
   isOnRing: false,
   isLargeGroup: false,
   slowdown: 1,
   clockLeadMs: 0,
   silent: new Map(),
+  absent: [],
+  unmet: [],
+  unreachable: [],
+  addressProblem: undefined,
+  clockSettled: true,
+  viewHash: () => '',
   hasEnded: () => false,
+  kick() {},
   endCalm() {},
   pollDiscovery: () => [],
   pollFailures: () => [],

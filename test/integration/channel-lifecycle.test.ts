@@ -106,7 +106,7 @@ testWith('multicast')('a forged goodbye removes no member, and a real one is not
     member: b.local,
     incarnation: 0,
     count: 1_000_000,
-    view: b.viewHash(),
+    view: b.group.viewHash(),
     leaving: true,
     clusterTime: b.clusterTime(),
     advertisements: [],

@@ -32,8 +32,8 @@ testWith('multicast')(
   'three members find each other by multicast, agree on the view, and see a leave at once',
   async t => {
     const [a, b, c] = await trio()
-    t.is(a.viewHash(), b.viewHash())
-    t.is(b.viewHash(), c.viewHash())
+    t.is(a.group.viewHash(), b.group.viewHash())
+    t.is(b.group.viewHash(), c.group.viewHash())
     const gone = once(a, 'memberDisappeared')
     await c.stop()
     t.like((await gone)[0], { name: 'c' })

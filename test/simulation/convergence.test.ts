@@ -19,8 +19,8 @@ function node(name: MemberId, context?: ReadonlyMap<MemberId, number>): SimNode 
     stats: () => ({ divergences: 0, hashesWrong: 0 }),
     digest: () => [{ origin: 'c', base: 3, ranges: [] }],
     bucketHashes: () => [{ high: 0, low: context === undefined ? 0 : 1 }],
-    canonicalRecords: () => (context === undefined ? [] : [`${KEY} "a"=1.0@a#1:00`]),
-    inspect: () => context && { context },
+    keys: () => (context === undefined ? [] : [KEY]),
+    inspect: () => context && { key: KEY, context, attributes: { cells: [] } },
     isUpholding: () => false,
     seen: (origin: MemberId, seq: number) => origin === 'old' || (origin === 'c' && seq <= 3),
   }

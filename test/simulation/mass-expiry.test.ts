@@ -1,7 +1,7 @@
 import test from 'ava'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
-import { SimCore } from '../../lib/testing/sim-core.js'
+import { SimCore } from '../helpers/sim-core.js'
 
 const SESSIONS = 3_000
 const IDLE_S = 10

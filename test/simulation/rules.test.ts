@@ -5,6 +5,7 @@ import type { ReplicaOptionsInput } from '../../lib/replication/model/options.js
 import { creationDot, type RecordKey } from '../../lib/replication/model/record-key.js'
 import { MAX_INACTIVE, type RecordChange } from '../../lib/replication/model/record-store.js'
 import type { Replica } from '../../lib/replication/replica.js'
+import { canonicalRecords } from '../helpers/canonical-records.js'
 import { PerfectNetwork } from '../unit/replication/perfect-network.js'
 import { RULES, type RuleName } from './mutants.js'
 
@@ -319,7 +320,7 @@ function isClosed(replica: Replica, origin: MemberId): boolean {
 
 /** Whether two members hold the same records and never had to repair a difference that their seen-sets did not show. */
 function agree(one: Replica, other: Replica): boolean {
-  const isEqual = one.canonicalRecords().join() === other.canonicalRecords().join()
+  const isEqual = canonicalRecords(one).join() === canonicalRecords(other).join()
   return isEqual && one.stats().divergences + other.stats().divergences === 0
 }
 

@@ -294,7 +294,6 @@ export class EmbeddedBackend implements SessionBackend {
       },
       isStarting: this.#isStarting,
       observer: this.#deps.observer,
-      hasEnded: id => channel.group.hasEnded(id),
       place,
       options,
       replication,

@@ -36,34 +36,30 @@ export class PostgresDatabase implements SessionDatabase {
   readonly lease: NonNullable<SessionDatabase['lease']>
   readonly ready: Promise<void>
   readonly #deps: DatabaseDeps
-  readonly #link: PostgresLink
+  readonly connection: PostgresLink
   readonly #time = (): number[] => [Math.floor(this.#deps.clusterMs())]
 
   constructor(deps: DatabaseDeps, settings: PostgresSettings) {
     this.#deps = deps
-    this.#link = new PostgresLink(deps, settings)
-    this.lease = { ms: LEASE_MS, renew: () => (this.epoch === 0 ? undefined : this.#link.log.renew()) }
-    this.ready = this.#link.ready
-  }
-
-  get connection(): NonNullable<SessionDatabase['connection']> {
-    return this.#link
+    this.connection = new PostgresLink(deps, settings)
+    this.lease = { ms: LEASE_MS, renew: () => (this.epoch === 0 ? undefined : this.connection.log.renew()) }
+    this.ready = this.connection.ready
   }
 
   get isOpen(): boolean {
-    return this.#link.isOpen
+    return this.connection.isOpen
   }
 
   get problem(): string | undefined {
-    return this.#link.problem
+    return this.connection.problem
   }
 
   get epoch(): number {
-    return this.#link.log.epoch
+    return this.connection.log.epoch
   }
 
   async read(id: string, known: string): Promise<Reply> {
-    const { reads, statements } = this.#link
+    const { reads, statements } = this.connection
     const row = await reads.row(statements.read, stored(id), `"known":${known || null}`)
     if (row === undefined) return { kind: 'none' }
     const [, , , , , why, to] = row
@@ -77,7 +73,7 @@ export class PostgresDatabase implements SessionDatabase {
     if (!isAccess || intervalMs === undefined || leftMs > intervalMs) return
     const endsAt = readNumber(attributes.get(ENDS_AT)) ?? Number.POSITIVE_INFINITY
     if (endsAt - this.#deps.clusterMs() < leftMs + LEASE_MS) return
-    this.#link.writes.row(this.#link.statements.renew, stored(id), '"known":null', this.#time).catch(() => {})
+    this.connection.writes.row(this.connection.statements.renew, stored(id), '"known":null', this.#time).catch(() => {})
   }
 
   async write(change: SessionChange): Promise<Written> {
@@ -95,7 +91,7 @@ export class PostgresDatabase implements SessionDatabase {
     const hasOwn = ({ writers }: Found): boolean => Number(writers.split(`${writer}:`)[1]?.split(' ')[0]) >= seq
     let kind: keyof Statements = newId === undefined ? STATEMENT_OF[mode] : 'rename'
     return await this.#whileLocked(async () => {
-      const row = await this.#link.writes.row(this.#link.statements[kind], stored(id), input, this.#time)
+      const row = await this.connection.writes.row(this.connection.statements[kind], stored(id), input, this.#time)
       if (row !== undefined) return foundIn(row)
       const reply = await this.read(id, '')
       if (reply.kind !== 'found' || kind === 'takeOver' || hasOwn(reply)) return reply
@@ -107,7 +103,7 @@ export class PostgresDatabase implements SessionDatabase {
 
   end(id: string, why: string): Promise<Written> {
     return this.#whileLocked(async () => {
-      const { writes, statements } = this.#link
+      const { writes, statements } = this.connection
       const row = await writes.row(statements.end, stored(id), `"more":${JSON.stringify(stored(why))}`)
       // The second column is null if the row was a session.
       if (row !== undefined) return row[1] === null ? { kind: 'ended', why } : { kind: 'none' }
@@ -117,14 +113,14 @@ export class PostgresDatabase implements SessionDatabase {
   }
 
   async readFormer(id: string): Promise<FormerSession | undefined> {
-    const { reads, statements, hasFormer } = this.#link
+    const { reads, statements, hasFormer } = this.connection
     const [[text, ttl] = []] = hasFormer ? await reads.query(statements.readFormer, [stored(id)]) : []
     return typeof text === 'string' ? { text: Buffer.from(text), ttlMs: Number(ttl) } : undefined
   }
 
   async scan({ idPrefix, cursor = '', limit }: ScanQuery): Promise<Page<string>> {
     const prefix = stored(idPrefix)
-    const rows = await this.#link.reads.query(this.#link.statements.scan, [
+    const rows = await this.connection.reads.query(this.connection.statements.scan, [
       prefix,
       cursor,
       prefix + LAST_CHARACTER,
@@ -135,7 +131,7 @@ export class PostgresDatabase implements SessionDatabase {
   }
 
   async sessionsOf(principal: string): Promise<SessionSummary[]> {
-    const { reads, statements } = this.#link
+    const { reads, statements } = this.connection
     const all: SessionSummary[] = []
     // One statement, because a session that gets a new id between two pages would be missed.
     for (const [text, ttl, json] of await reads.query(statements.sessionsOf, [principalColumn(principal)])) {
@@ -146,12 +142,15 @@ export class PostgresDatabase implements SessionDatabase {
   }
 
   async principals(after: string, limit: number): Promise<PrincipalCount[]> {
-    const rows = await this.#link.reads.query(this.#link.statements.principals, [principalColumn(after), limit])
+    const rows = await this.connection.reads.query(this.connection.statements.principals, [
+      principalColumn(after),
+      limit,
+    ])
     return rows.map(([name, count]) => [principalIn(String(name)), Number(count)])
   }
 
   close(): void {
-    this.#link.stop()
+    this.connection.stop()
   }
 
   /** Repeats an attempt that has no reply because another transaction has locked the row. */
@@ -165,12 +164,12 @@ export class PostgresDatabase implements SessionDatabase {
         return [reply]
       }
       if (limit !== undefined) await sleep(clock, waitMs)
-      limit ??= new TimeLimit(clock, this.#link.responseMs)
+      limit ??= new TimeLimit(clock, this.connection.responseMs)
     }
     const error = new DatabaseUnavailableError(
       'another transaction keeps a session locked. Look for it in pg_stat_activity',
     )
-    this.#link.failed(error)
+    this.connection.failed(error)
     throw error
   }
 }

@@ -45,14 +45,14 @@ export class RedisDatabase implements SessionDatabase {
   readonly ready: Promise<void>
   readonly #deps: DatabaseDeps
   readonly #settings: RedisSettings
-  readonly #link: RedisLink
+  readonly connection: RedisLink
   readonly #users: UserLists
 
   constructor(deps: DatabaseDeps, settings: RedisSettings) {
     const { client, layout, tracking } = settings
     this.#deps = deps
     this.#settings = settings
-    this.#link = new RedisLink({
+    this.connection = new RedisLink({
       ...deps,
       client,
       timeoutMs: Math.max(deps.timeoutMs, ...client.timeouts.map(ms => Number(ms) || 0)),
@@ -60,37 +60,35 @@ export class RedisDatabase implements SessionDatabase {
       isTracked: tracking,
       invalid: key => deps.changed(key === undefined ? undefined : layout.idOf(key)),
     })
-    this.#users = new UserLists({ ...deps, link: this.#link, layout })
-    this.ready = this.#link.ready
+    this.#users = new UserLists({ ...deps, link: this.connection, layout })
+    this.ready = this.connection.ready
   }
 
   get staleAfterMs(): number {
-    return this.#link.isSilent ? 0 : RESPONSE_MS
-  }
-
-  get connection(): NonNullable<SessionDatabase['connection']> {
-    return this.#link
+    return this.connection.isSilent ? 0 : RESPONSE_MS
   }
 
   get isOpen(): boolean {
-    return this.#link.isOpen
+    return this.connection.isOpen
   }
 
   get problem(): string | undefined {
-    return this.#link.problem
+    return this.connection.problem
   }
 
   get epoch(): number {
-    return this.#link.epoch
+    return this.connection.epoch
   }
 
   read(id: string, known: string, isAccess: boolean): Promise<Reply> {
-    return this.#link.run(this.#settings.layout.call(READ, id, [known, isAccess ? this.#time() : ''])).then(replyOf)
+    return this.connection
+      .run(this.#settings.layout.call(READ, id, [known, isAccess ? this.#time() : '']))
+      .then(replyOf)
   }
 
   async renew(id: string, known: string, ageMs: number): Promise<Reply> {
     return replyOf(
-      await this.#link.run(this.#settings.layout.call(READ, id, [known, this.#time(), String(Math.ceil(ageMs))])),
+      await this.connection.run(this.#settings.layout.call(READ, id, [known, this.#time(), String(Math.ceil(ageMs))])),
     )
   }
 
@@ -124,7 +122,7 @@ export class RedisDatabase implements SessionDatabase {
 
   async readFormer(id: string): Promise<FormerSession | undefined> {
     for (const key of this.#formerKeys(id)) {
-      const [ttl, text] = await Promise.all([this.#link.send(['PTTL', key]), this.#link.send(['GET', key])])
+      const [ttl, text] = await Promise.all([this.connection.send(['PTTL', key]), this.connection.send(['GET', key])])
       if (text !== null) return { text: text as Buffer, ttlMs: Number(ttl) }
     }
     return undefined
@@ -135,7 +133,7 @@ export class RedisDatabase implements SessionDatabase {
   }
 
   scan(query: ScanQuery): Promise<Page<string>> {
-    return scanKeys(this.#link, this.#settings.layout, query)
+    return scanKeys(this.connection, this.#settings.layout, query)
   }
 
   sessionsOf(principal: string): Promise<SessionSummary[]> {
@@ -148,7 +146,7 @@ export class RedisDatabase implements SessionDatabase {
 
   close(): void {
     this.#users.close()
-    this.#link.close()
+    this.connection.close()
   }
 
   #time(): string {
@@ -156,7 +154,7 @@ export class RedisDatabase implements SessionDatabase {
   }
 
   async #run(call: ScriptCall, copies: CopiesWanted): Promise<[response: RedisResponse, copies?: Promise<number>]> {
-    return copies.wanted > 1 ? await this.#link.runCopied(call, copies) : [await this.#link.run(call)]
+    return copies.wanted > 1 ? await this.connection.runCopied(call, copies) : [await this.connection.run(call)]
   }
 
   #callOf({ id, newId, mode, known, seq, writes, originOf }: SessionChange): ScriptCall {
@@ -185,7 +183,7 @@ export class RedisDatabase implements SessionDatabase {
 
   /** Otherwise the session would be taken over again after its logout. */
   async #deleteFormer(id: string): Promise<void> {
-    for (const key of this.#formerKeys(id)) await this.#link.send(['DEL', key])
+    for (const key of this.#formerKeys(id)) await this.connection.send(['DEL', key])
   }
 }
 

@@ -34,11 +34,6 @@ export class ShardedMap<V> {
     return deleted
   }
 
-  clear(): void {
-    for (const shard of this.#shards) shard.clear()
-    this.#size = 0
-  }
-
   *keys(): IterableIterator<string> {
     for (const shard of this.#shards) yield* shard.keys()
   }

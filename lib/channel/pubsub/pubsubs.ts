@@ -5,7 +5,7 @@ import type { BufferLimit } from './buffer-limit.js'
 import { PubSub, type PubSubStats } from './pubsub.js'
 import { Stream, type StreamDeps } from './stream.js'
 
-interface PubSubsDeps extends Pick<StreamDeps, 'clock' | 'limit' | 'messageBytesMax' | 'unmet'> {
+interface PubSubsDeps extends Pick<StreamDeps, 'clock' | 'limit' | 'messageBytesMax'> {
   readonly warnings: Warnings
   /** @throws {InvalidStateError} if the channel has stopped, or is full */
   open(topic: string, listener: TopicListener): Topic

@@ -31,8 +31,6 @@ export interface StreamDeps {
   readonly limit: BufferLimit
   readonly messageBytesMax: number
   open(listener: TopicListener): Topic
-  /** The servers that belong to the group, but have not responded since this member has joined. */
-  unmet(): readonly Member[]
   /** This member has stopped before that one confirmed its messages. */
   dropped(member: Member): void
   /** The backlog has dropped messages that this member, which can be the local one, has not confirmed. */
@@ -46,7 +44,7 @@ export interface StreamListener {
   gap(from: Member): void
 }
 
-/** What a PubSub, and requests on top of it, need of a stream. @internal */
+/** What a PubSub, and requests on top of it, need of a stream. */
 export interface StreamLink extends Outlet {
   readonly clock: Clock
   readonly local: Member
@@ -188,7 +186,8 @@ export class Stream implements StreamLink {
 
   /** The members that may lack a batch before this one. */
   #behind(end: number): Member[] {
-    const unmet = end > 1 && !this.#hasEnded ? this.#deps.unmet().filter(member => member.isSessionServer !== true) : []
+    const unmet =
+      end > 1 && !this.#hasEnded ? this.#topic.group.unmet.filter(member => member.isSessionServer !== true) : []
     return [...unmet, ...this.#topic.members.filter(({ id }) => this.#outgoing.get(id)?.lacks(end))]
   }
 

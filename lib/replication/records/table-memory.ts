@@ -97,7 +97,6 @@ export class TableMemory implements RecordMemory {
     return record
   }
 
-  /** @internal */
   image(image: ArenaImage): void {
     this.arena.image(image)
     if (image.isLoading) this.#read.clear()

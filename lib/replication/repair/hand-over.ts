@@ -66,7 +66,7 @@ export class HandOver {
     }
   }
 
-  /** As {@link start}, without a wait. The result reports on what is here now, and on later writes of this member. @internal */
+  /** As {@link start}, without a wait. The result reports on what is here now, and on later writes of this member. */
   mark(isLeaving: IsLeaving): () => HandOverReport {
     const target = this.#copy.seen.digest()
     return () => {
@@ -103,13 +103,6 @@ export class HandOver {
     if (this.#peers.ready().length === 0 || this.#held(ALL_STAY).covers(this.#written())) return true
     if (this.#copy.now() - this.#askedAtMs >= ASK_AGAIN_MS) this.#ask()
     return false
-  }
-
-  /** For a client, from which members do not pull: sends the writes again that none of them is known to have. @internal */
-  resend(): void {
-    const missing = this.#held(ALL_STAY).missing(this.#written())
-    if (missing.length === 0) return
-    for (const { id } of this.#peers.ready()) this.#digestExchange.pulled({ kind: 'pull', missing, hint: true }, id)
   }
 
   /** What another member is known to have. */

@@ -78,7 +78,7 @@ export class SharedFolder {
     return this.#access?.().isHolder === true
   }
 
-  /** See `FolderState`. @internal */
+  /** See `FolderState`. */
   get hasCheckedTables(): boolean {
     return this.#access?.().hasCheckedTables === true
   }
@@ -99,7 +99,6 @@ export class SharedFolder {
     return !this.hasStartedPeer
   }
 
-  /** @internal */
   get hasStartedPeer(): boolean {
     return this.#peers.ready().some(peer => this.has(peer) && peer.folder?.hasStarted)
   }
@@ -122,7 +121,7 @@ export class SharedFolder {
     return journalDelta(this.#copy, delta, encoded ?? encodeDelta(delta)) || this.#peers.get(from) !== undefined
   }
 
-  /** Whether this process has a journal, and the sender of a delta has none in the same folder. @internal */
+  /** Whether this process has a journal, and the sender of a delta has none in the same folder. */
   mustJournal(from: MemberId): boolean {
     if (this.#copy.journal === undefined) return false
     const peer = this.#peers.get(from)

@@ -35,7 +35,6 @@ export class CompositeStore implements ReplicatedStore {
     this.#partitioned = undefined
   }
 
-  /** @internal */
   get isAttached(): boolean {
     return this.#partitioned !== undefined
   }

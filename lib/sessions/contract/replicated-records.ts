@@ -52,7 +52,7 @@ export class ReplicatedRecords {
   /** Waits until a write is on disk. Undefined without a disk. */
   readonly stored: StoredReceipt | undefined
   readonly isStoredByHolder: StoredWrites['isStoredByHolder'] | undefined
-  /** Undefined without a disk. @internal */
+  /** Undefined without a disk. */
   readonly storedWrites: StoredWrites | undefined
   readonly #listeners = new ChangeListeners()
 
@@ -82,7 +82,7 @@ export class ReplicatedRecords {
     this.store = new CompositeStore(replica, signOnOf)
   }
 
-  /** Lets the replica send and take images; see `DerivedTables`. @internal */
+  /** Lets the replica send and take images; see `DerivedTables`. */
   useImages(settings: { release: string; bytesMax: number; queueBytes: number }, throwsOnShortfall: boolean): void {
     const listeners = this.#listeners
     this.scope.replica.image.tables = {

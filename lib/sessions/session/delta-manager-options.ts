@@ -3,7 +3,6 @@ import {
   custom,
   flag,
   type Given,
-  type OptionRule,
   oneOf,
   pick,
   type RulesOf,
@@ -29,9 +28,10 @@ export interface DeltaManagerOptions extends AttributeScopeOptions {
   readonly notifyListenersOnReplication?: boolean
   /**
    * What a write waits for. `applied`: another member has it in its memory. `received`: another member has received it.
-   * `none`: nothing. Default: `applied`.
+   * `stored`: it is on this member's disk and on that of another member, which needs `sessions.storage`. `none`: nothing.
+   * Default: `applied`.
    */
-  readonly ack?: AckMode
+  readonly ack?: AckMode | 'stored'
   /** How many other members must acknowledge a write. `all`: every other member, and at least one. Default: 1. */
   readonly copies?: number | 'all'
   /**
@@ -67,16 +67,9 @@ export interface DeltaManagerOptions extends AttributeScopeOptions {
   readonly warnAttributeBytes?: number
 }
 
-/** What a write waits for, if members also have disks. */
-export interface StoredAckOptions {
-  /** As without disks, or `stored`: the write is on this member's disk and on that of another member. Needs `sessions.storage`. */
-  readonly ack?: AckMode | 'stored'
-}
-
 /** Options of one write. An option that is not set has the value of the session manager's option. */
 export interface CommitOptions
-  extends Pick<DeltaManagerOptions, 'copies' | 'ackTimeoutMs' | 'detect' | 'merge'>,
-    StoredAckOptions {
+  extends Pick<DeltaManagerOptions, 'ack' | 'copies' | 'ackTimeoutMs' | 'detect' | 'merge'> {
   /** Whether a `deferred` session is stored even if it has no attributes. Default: false. */
   readonly storeEmpty?: boolean
 }
@@ -86,7 +79,7 @@ export const COMMIT_NAMES: readonly string[] = 'storeEmpty ack copies ackTimeout
 
 /** Options that the middleware, a store or a single commit can override. */
 type OverridableOptions = Required<
-  Pick<DeltaManagerOptions, 'copies' | 'ackTimeoutMs' | 'detect' | 'merge' | 'maxLifetime'> & StoredAckOptions
+  Pick<DeltaManagerOptions, 'ack' | 'copies' | 'ackTimeoutMs' | 'detect' | 'merge' | 'maxLifetime'>
 >
 
 const OVERRIDABLE_RULES: RulesOf<OverridableOptions> = {
@@ -100,8 +93,6 @@ const OVERRIDABLE_RULES: RulesOf<OverridableOptions> = {
 
 const RULES: RulesOf<Required<DeltaManagerOptions>> = {
   ...OVERRIDABLE_RULES,
-  // The layers below know no `stored`. `Receipts` translates it.
-  ack: OVERRIDABLE_RULES.ack as OptionRule<AckMode>,
   maxInactiveInterval: custom(
     1_800,
     `whole seconds up to ${MAX_INTERVAL_SECONDS}; 0 or less: never`,
@@ -121,10 +112,8 @@ const RULES: RulesOf<Required<DeltaManagerOptions>> = {
 export const MANAGER_NAMES: readonly string[] = Object.keys(RULES)
 
 /** Checks the options and fills in the defaults. Throws an InvalidOptionError. */
-export function resolveDeltaManagerOptions(
-  options?: Omit<DeltaManagerOptions, 'ack'> & StoredAckOptions,
-): Required<DeltaManagerOptions> {
-  return resolve<Required<DeltaManagerOptions>>(RULES, options as DeltaManagerOptions | undefined, 'sessions.')
+export function resolveDeltaManagerOptions(options?: DeltaManagerOptions): Required<DeltaManagerOptions> {
+  return resolve<Required<DeltaManagerOptions>>(RULES, options, 'sessions.')
 }
 
 /** Checks the overridable options and returns those that are set. Throws an InvalidOptionError. */

@@ -6,13 +6,8 @@ export interface SessionEnvironment {
   readonly store: ReplicatedStore
   readonly clock: Clock
   readonly random: Random
-  /** Milliseconds on the group's common clock. Changing one host's clock does not affect it. Default: the wall clock. */
-  readonly clusterMs?: () => number
+  /** Milliseconds on the group's common clock. Changing one host's clock does not affect it. */
+  readonly clusterMs: () => number
   /** Adds a listener for every change of the store. Returns a function that removes it. */
   readonly onChange: (listener: (change: RecordChange) => void) => () => void
-}
-
-/** Returns the group's common clock. */
-export function clusterTimeOf({ clock, clusterMs }: Pick<SessionEnvironment, 'clock' | 'clusterMs'>): () => number {
-  return clusterMs ?? (() => clock.wall())
 }

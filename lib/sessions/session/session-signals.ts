@@ -5,7 +5,7 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
 import { digestOf } from './ids/history-table.js'
 import { PRINCIPAL } from './principal.js'
-import { clusterTimeOf, type SessionEnvironment } from './session-environment.js'
+import type { SessionEnvironment } from './session-environment.js'
 import { type SessionWhy, whyOf } from './session-invalidation.js'
 import { ENDS_AT, readNumber } from './session-numbers.js'
 
@@ -75,7 +75,7 @@ export class SessionSignals {
     const endsAt = readNumber(store.attribute(key, ENDS_AT))
     if (endsAt === undefined) return
     const wait = (): void => {
-      const leftMs = endsAt - clusterTimeOf(this.#deps)()
+      const leftMs = endsAt - this.#deps.clusterMs()
       if (leftMs > 0) watched.deadline = clock.setTimer(leftMs, wait)
       else this.#abort(key, 'expired')
     }

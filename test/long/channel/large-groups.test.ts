@@ -182,7 +182,7 @@ costly(
     topic.close()
     sender!.channel.topic('load', { ...listener, needsAll: () => false })
     t.is((await hearing(12_000)).filter(count => count === 10).length, 3)
-    t.is((await hearing(50, () => sender!.channel.kick())).length, others.length)
+    t.is((await hearing(50, () => sender!.channel.group.kick())).length, others.length)
   },
 )
 

@@ -11,6 +11,7 @@ import { ChangeListeners, ignoringArrivals } from '../../../lib/sessions/contrac
 import { RECENT_MS } from '../../../lib/sessions/session/ids/history-table.js'
 import { LocalEnforcement } from '../../../lib/sessions/users/enforcement.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
+import { canonicalRecords } from '../../helpers/canonical-records.js'
 import { collectionSizes } from '../../helpers/collection-sizes.js'
 import { seeds } from '../../helpers/seed.js'
 import { leave, settled } from '../../simulation/counters.js'
@@ -35,7 +36,7 @@ function optionsOf(name: string): ClusterOptions {
 function stateOf({ sessions, users, replication: { replica } }: Cluster, site: ImageSite): object {
   while (replica.packOne());
   return {
-    records: replica.canonicalRecords(),
+    records: canonicalRecords(replica),
     digest: replica.digest(),
     buckets: hash('sha256', JSON.stringify(replica.bucketHashes())),
     bytes: replica.memory.bytes,
@@ -253,7 +254,7 @@ for (const [title, options, way] of WAYS) {
     await site.sim.run(3_000)
     const [member] = (await site.sim.started('member')) as [Cluster]
     t.regex(site.transfers.get('member')!.at(-1)!, way)
-    t.deepEqual([...member.sessions.localIds!()].sort(), ids.sort())
+    t.deepEqual([...member.sessions.ids()].sort(), ids.sort())
     await leave(site.sim)
   })
 }
@@ -280,9 +281,9 @@ test('a member writes a loaded image to its disk in the order of the keys, and s
   const written = [...content.keys()].filter(key => key.includes('#'))
   t.deepEqual([site.transfers.get('host'), written.length], [[IMAGE], 300])
   t.deepEqual(written, [...written].sort())
-  const records = donor.replication.replica.canonicalRecords()
+  const records = canonicalRecords(donor.replication.replica)
   await leave(sim)
   const [host] = (await sim.started('host')) as [Cluster]
-  t.deepEqual(host.replication.replica.canonicalRecords(), records)
+  t.deepEqual(canonicalRecords(host.replication.replica), records)
   await leave(sim)
 })

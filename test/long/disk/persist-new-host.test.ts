@@ -1,6 +1,4 @@
 import test from 'ava'
-import sinon from 'sinon'
-import { Channel } from '../../../lib/channel/channel.js'
 import { SEED } from '../../helpers/seed.js'
 import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
 
@@ -73,23 +71,6 @@ test('persist: an old host that drains while a new one waits for its disk hands 
   await sim.run(12_000)
   t.is(sim.node('b1').map('prices').get('tea'), 3)
 })
-
-for (const [release, respond] of [
-  ['0.8.0', () => [['sessions', 0]]],
-  ['0.7.0', undefined],
-] as const) {
-  test.serial(
-    `persist: a new host does not wait beside a member of ${release}, which would leave with its maps`,
-    async t => {
-      const { rpc } = Channel.prototype
-      const asEarlier = sinon.stub(Channel.prototype, 'rpc').callsFake(function (this: Channel, name, handler) {
-        return rpc.call(this, name, name === '~fetches' ? respond : handler)
-      })
-      const hosts = await oldHost(300).finally(() => asEarlier.restore())
-      t.true((await waitMsOf(hosts, 'b1')) < 500)
-    },
-  )
-}
 
 test('persist: a drain with a last copy does not wait longer for a member that hangs', async t => {
   const hosts = new PersistHosts(SEED)

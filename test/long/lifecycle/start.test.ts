@@ -51,7 +51,7 @@ class Group {
   }
 
   awaits(name: string): boolean {
-    return this.sim.node(name).replication.isAwaitingPeers
+    return this.sim.node(name).replication.replica.isAwaitingPeers
   }
 }
 

@@ -141,6 +141,12 @@ test('the types of tribeline/express-session follow SessionData', t => {
   t.regex(problems[0] ?? '', /bad\.mts.*'string' is not assignable/)
 })
 
+test('an attribute may have the name of an internal member, and any type', t => {
+  const program = `import type { RequestSession } from '${packageName}/http'
+    export const use = (session: RequestSession) => (session.key = session.end = { user: 'ann' })`
+  t.deepEqual(check({ 'attributes.mts': program }), [])
+})
+
 test('files that the package does not export cannot be imported', async t => {
   const error = await t.throwsAsync(run('module', `await import('${packageName}/dist/lib/cluster/cluster.js')`))
   t.regex(error?.message ?? '', /ERR_PACKAGE_PATH_NOT_EXPORTED/)

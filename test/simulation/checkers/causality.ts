@@ -12,7 +12,7 @@ export function causality(): Checker {
       const cause = node.replica.attribute(key, CAUSE)
       if (cause === undefined) return
       const [origin = '', seq = ''] = Buffer.from(cause).toString().split('#')
-      if ((node.replica.inspect(key)?.context.get(origin) ?? 0) < Number(seq)) {
+      if ((new Map(node.replica.inspect(key)?.context).get(origin) ?? 0) < Number(seq)) {
         throw new Violation('6 causality', `${node.name} shows an effect on ${key} without its cause ${seq}`)
       }
     },

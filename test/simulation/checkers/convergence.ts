@@ -5,6 +5,7 @@ import type { Digest } from '../../../lib/replication/model/seen-set.js'
 import type { Stamp } from '../../../lib/replication/model/stamp.js'
 import { compareStamps } from '../../../lib/replication/model/stamp.js'
 import type { Replica } from '../../../lib/replication/replica.js'
+import { canonicalRecords } from '../../helpers/canonical-records.js'
 import { isClosed } from '../closings.js'
 import type { SimNode } from '../sim-node.js'
 import { type Checker, Violation, type World } from '../world.js'
@@ -71,9 +72,9 @@ export function disagreement(world: World): string | undefined {
   const digest = digestText(first.replica.digest())
   for (const { name, replica } of others)
     if (digestText(replica.digest()) !== digest) return `${name} has seen other deltas than ${first.name}`
-  const records = first.replica.canonicalRecords().join('\n')
+  const records = canonicalRecords(first.replica).join('\n')
   for (const { name, replica } of others) {
-    if (replica.canonicalRecords().join('\n') !== records) return `${name} holds other records than ${first.name}`
+    if (canonicalRecords(replica).join('\n') !== records) return `${name} holds other records than ${first.name}`
   }
   return undefined
 }
@@ -88,7 +89,7 @@ function excuseOf([first, ...others]: readonly SimNode[], world: World): Excuse 
   let excuse: Excuse | undefined
   for (const { name, replica } of others) {
     if (haveSameHashes(replica, first!.replica)) continue
-    for (const [ours, theirs] of differences(replica.canonicalRecords(), first!.replica.canonicalRecords())) {
+    for (const [ours, theirs] of differences(canonicalRecords(replica), canonicalRecords(first!.replica))) {
       const key = keyOf(ours ?? theirs!)
       if ((ours === undefined || theirs === undefined) && isUpheld(key, world)) continue
       const holder = ours === undefined ? first!.replica : replica
@@ -129,17 +130,17 @@ function differences(left: readonly string[], right: readonly string[]): [string
 /** Why only one shows a record that expired: what shows it there is of an origin wrongly closed. */
 function silentUse(key: RecordKey, holder: Replica, world: World): string | undefined {
   if (!world.expired.has(key)) return undefined
-  for (const origin of holder.inspect(key)?.context.keys() ?? [])
+  for (const origin of new Map(holder.inspect(key)?.context).keys())
     if (isClosed(holder, origin)) return world.wronglyClosed(origin)
   return undefined
 }
 
 /** The same, the other way round: every expiry it counts as seen and never had is of an origin wrongly closed. */
 function silentExpiry(key: RecordKey, holder: Replica, world: World): string | undefined {
-  const context = holder.inspect(key)?.context
+  const context = new Map(holder.inspect(key)?.context)
   let why: string | undefined
   for (const { origin, seq } of world.expiries.get(key) ?? []) {
-    if ((context?.get(origin) ?? 0) >= seq || !holder.seen(origin, seq)) continue
+    if ((context.get(origin) ?? 0) >= seq || !holder.seen(origin, seq)) continue
     why = isClosed(holder, origin) ? world.wronglyClosed(origin) : undefined
     if (why === undefined) return undefined
   }

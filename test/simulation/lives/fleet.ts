@@ -1,10 +1,10 @@
 import { type Cluster, createCluster, type SessionsOptions } from '../../../lib/index.js'
-import { SimCore } from '../../../lib/testing/sim-core.js'
-import { retireHost, SimNetwork } from '../../../lib/testing/sim-network.js'
+import { SimNetwork } from '../../../lib/testing/sim-network.js'
 import type { SimProcess } from '../../../lib/testing/sim-process.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'
 import { createSimRuntime } from '../../../lib/testing/sim-runtime.js'
 import { Simulator } from '../../../lib/testing/simulator.js'
+import { SimCore } from '../../helpers/sim-core.js'
 
 /** The set-ups in which members come and go. */
 export const SET_UPS = ['delta', 'backup', 'session-servers'] as const
@@ -131,7 +131,7 @@ export class Fleet {
   }
 
   #retireLater({ host }: SimProcess): void {
-    this.sim.schedule(KEEP_ALIVE_MS, 'retire', '', () => retireHost(this.#network, host))
+    this.sim.schedule(KEEP_ALIVE_MS, 'retire', '', () => this.#network.retireHost(host))
   }
 
   async #until(test: () => boolean, what: string): Promise<void> {

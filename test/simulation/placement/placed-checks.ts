@@ -1,6 +1,7 @@
 import type { RecordKey } from '../../../lib/replication/model/record-key.js'
 import type { Replica } from '../../../lib/replication/replica.js'
 import { isOverdue } from '../../../lib/sessions/session/session-numbers.js'
+import { canonicalRecords } from '../../helpers/canonical-records.js'
 import { haveSameHashes } from '../checkers/convergence.js'
 import { servedAtMostMs } from '../checkers/expiry-is-final.js'
 import type { PlacedMember } from './placed-member.js'
@@ -160,6 +161,6 @@ export class PlacedChecks {
 function areEqual([first, ...others]: readonly Replica[]): boolean {
   return others.every(replica => {
     if (haveSameHashes(first!, replica)) return true
-    return first!.canonicalRecords().join('\n') === replica.canonicalRecords().join('\n')
+    return canonicalRecords(first!).join('\n') === canonicalRecords(replica).join('\n')
   })
 }

@@ -7,7 +7,7 @@ const member = (name: string): Member => ({ id: name, name, host: '127.0.0.1', p
 
 test('the report lists a server that has died as a problem, but not a process that had only a channel', t => {
   const absent: Member[] = [member('web2'), { ...member('status-1'), isGuest: true }]
-  const channel = { local: member('web1'), members: [], absent, clusterTime: () => 0 }
+  const channel = { local: member('web1'), members: [], group: { absent }, clusterTime: () => 0 }
   const { problems, members } = reportOf(channel as unknown as Channel, [], [])
   t.deepEqual(
     members.map(({ name }) => name),

@@ -26,7 +26,7 @@ function hub(
   const sent: ChannelMessage[] = []
   const made = new TopicHub({
     clock,
-    group: { ...SMALL_GROUP, local, members, absent: [], clusterTime: () => 0, hasLeftExcused: () => false },
+    group: { ...SMALL_GROUP, local, members },
     running: () => true,
     send: message => void sent.push(message),
     failed: error => {

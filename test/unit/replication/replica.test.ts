@@ -6,6 +6,7 @@ import type { ReplicaOptionsInput } from '../../../lib/replication/model/options
 import { MAX_INACTIVE } from '../../../lib/replication/model/record-store.js'
 import { type AccessStamp, compareStamps } from '../../../lib/replication/model/stamp.js'
 import { Replica } from '../../../lib/replication/replica.js'
+import { canonicalRecords } from '../../helpers/canonical-records.js'
 import { PerfectNetwork, pair } from './perfect-network.js'
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text))
@@ -21,7 +22,7 @@ test('a lone member is ready after the join time-out, and a second one as soon a
   const b = network.add()
   t.true(b.ready)
   t.is(b.size, 500)
-  t.deepEqual(b.canonicalRecords(), a.canonicalRecords())
+  t.deepEqual(canonicalRecords(b), canonicalRecords(a))
   t.deepEqual(b.bucketHashes(), a.bucketHashes())
   t.true(keys.every(key => b.has(key)))
 })
@@ -32,7 +33,7 @@ test('a large bucket is sent in several pieces', t => {
   network.run(1_100)
   for (let i = 0; i < 40; i++) a.create(new Map([['n', new Uint8Array(300)]]))
   const b = network.add({ chunkBytes: 100 })
-  t.deepEqual(b.canonicalRecords(), a.canonicalRecords())
+  t.deepEqual(canonicalRecords(b), canonicalRecords(a))
   t.true(b.ready)
 })
 
@@ -133,7 +134,7 @@ test('if missed deltas are no longer kept, a state transfer brings them, removal
   network.flush()
   network.filter = () => true
   network.run(1_200)
-  t.deepEqual(b.canonicalRecords(), a.canonicalRecords())
+  t.deepEqual(canonicalRecords(b), canonicalRecords(a))
   t.true(b.has(key))
   t.false(b.has(gone))
 })
@@ -148,7 +149,7 @@ test('a state transfer of many records lists at most 512 keys in a request', t =
   network.filter = () => true
   network.sent.length = 0
   network.run(1_200)
-  t.deepEqual(b.canonicalRecords(), a.canonicalRecords())
+  t.deepEqual(canonicalRecords(b), canonicalRecords(a))
   const told = network.sent.map(message => (message.kind === 'reconcileRequest' ? message.have.length : 0))
   t.true(Math.max(...told) > 256)
   t.true(Math.max(...told) <= 512, 'live deltas of the donor wait while it goes through them')
@@ -358,7 +359,7 @@ for (const skewMs of [-20_000, 20_000]) {
     network.skewsMs.set(id, 0)
     network.run(3_000)
     t.true(b.ready)
-    t.deepEqual(b.canonicalRecords(), a.canonicalRecords())
+    t.deepEqual(canonicalRecords(b), canonicalRecords(a))
     t.deepEqual(b.digest(), a.digest())
     b.write(key, new Map([['x', bytes('2')]]))
     network.flush()

@@ -1,6 +1,6 @@
 import test from 'ava'
 import type { Stream, StreamEnd, StreamHandlers } from '../../../lib/base/runtime/runtime.js'
-import { forgetStreams, SimNetwork } from '../../../lib/testing/sim-network.js'
+import { SimNetwork } from '../../../lib/testing/sim-network.js'
 import { createSimRuntime, type SimRuntime } from '../../../lib/testing/sim-runtime.js'
 import { Simulator } from '../../../lib/testing/simulator.js'
 
@@ -90,7 +90,7 @@ test('a reader that pauses holds the writer back until it resumes', async t => {
 
 test('a stream that was forgotten on the way goes silent, and new ones work', async t => {
   const { sim, network, a, b, client, server } = await pair()
-  forgetStreams(network, [b.process.host], [a.process.host])
+  network.forgetStreams([b.process.host], [a.process.host])
   client.stream?.write(numbers(100))
   await sim.run(4_000)
   t.is(server.bytes.length, 0)

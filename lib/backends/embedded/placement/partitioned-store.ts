@@ -65,8 +65,6 @@ export interface PartitionedStoreDeps {
   mayOpen?(): boolean
   /** Without its quorum this member may lack a logout, so it gives no record to others. Default: it has it. */
   hasQuorum?(): boolean
-  /** Whether the process of a member that is gone has certainly ended. */
-  hasEnded(id: MemberId): boolean
   /** Default: the member started with nothing awaited. */
   readonly start?: StartKnowledge
   /** See `Announcement`. Default: false. */
@@ -129,7 +127,6 @@ export class PartitionedStore implements RecordStore {
       observer: deps.observer,
       openTopic: listener => deps.openTopic(listener),
       mayOpen: () => deps.mayOpen?.() ?? true,
-      hasEnded: id => deps.hasEnded(id),
       changed: change => this.#copyChanged(change),
       completed: partition => this.#evictCached(partition),
       closes: (partition, copy) => {

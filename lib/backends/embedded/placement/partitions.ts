@@ -69,8 +69,6 @@ interface PartitionsDeps {
   readonly start: StartKnowledge | undefined
   /** Whether this member has looked for others long enough, so that it opens only what it should own. */
   mayOpen(): boolean
-  /** Whether the process of a member that is gone has certainly ended, so that its copies are gone, too. */
-  hasEnded(id: MemberId): boolean
   changed(change: RecordChange): void
   /** This member has a partition in sync now. */
   completed(partition: number): void
@@ -403,7 +401,7 @@ export class Partitions implements TopicListener {
     this.#viewSinceMs = this.nowMs
     this.#plan.changed()
     this.introductions.disappeared(member.id)
-    const hasEnded = reason !== 'dead' || this.#deps.hasEnded(member.id)
+    const hasEnded = reason !== 'dead' || this.topic.group.hasEnded(member.id)
     if (hasEnded) this.#announcements.end(member.id, this.nowMs)
     else this.#announcements.lose(member.id, this.nowMs)
     this.#returnedAtMs.delete(member.id)
@@ -592,7 +590,7 @@ export class Partitions implements TopicListener {
       })
       // A present member that has the partition open no more has closed it: its process holds nothing of it.
       copy.meet(fellows, ({ member: { id } }) =>
-        this.topic.members.some(member => member.id === id) || this.#deps.hasEnded(id) ? 'left' : 'dead',
+        this.topic.members.some(member => member.id === id) || this.topic.group.hasEnded(id) ? 'left' : 'dead',
       )
     }
   }

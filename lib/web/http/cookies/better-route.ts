@@ -1,5 +1,6 @@
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../../base/collections/up-to.js'
+import type { Rebalancer } from '../../balance/rebalancer.js'
 
 /** How many clients are remembered that did not go where their route led. */
 const STAYING_MAX = 10_000
@@ -7,20 +8,13 @@ const STAYING_MAX = 10_000
 /** The sources that can name a better member for a client. */
 interface RouteAdvice {
   /** The member that owns a session, if not every member does. */
-  readonly routeOf?: ((id: string) => string | undefined) | undefined
+  readonly routeOf: ((id: string) => string | undefined) | undefined
   /** Moves clients from members with too many to those with too few. */
-  readonly rebalancer?: ClientMover | undefined
+  readonly rebalancer: ClientMover | undefined
 }
 
-/** See `Rebalancer`. `route`: the member that the client's cookie names. @internal */
-export interface ClientMover {
-  /** Whether clients are sent away by redirects. */
-  readonly redirects: boolean
-  /** Notes a response, and returns the member that the client's cookie should name. */
-  answer(id: string, route: string | undefined, formerId: string | undefined): string
-  /** Whether the client should get a page from another member, by a redirect. */
-  sendsAway(id: string, route: string | undefined): boolean
-}
+/** What the routes use of a `Rebalancer`. @internal */
+export type ClientMover = Pick<Rebalancer, 'redirects' | 'answer' | 'sendsAway'>
 
 /** Finds the member to which a client should go. If a client comes back anyway, it stays: its load balancer ignores the route. */
 export class BetterRoute {

@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Lazy } from '../../../base/collections/lazy.js'
 import { EagerStart } from '../../../base/eager-start.js'
 import { InvalidOptionError } from '../../../base/errors.js'
-import type { MemberLoad } from '../../../base/load/member-load.js'
+import type { DeltaManager } from '../../../sessions/session/delta-manager.js'
 import { Http2Connections } from './http2-connections.js'
 
 /**
@@ -31,13 +31,7 @@ export interface StartupProblem {
 /** The part of a cluster that the readiness check reads. Pass the result of `createCluster`. */
 export interface ReadinessHost {
   readonly state: ClusterState
-  /** `fresh` is false after a pause of the process, until the member has caught up with the others. */
-  readonly sessions: {
-    readonly fresh: boolean
-    readonly hasQuorum?: boolean
-    /** @internal */
-    readonly memberLoad?: MemberLoad | undefined
-  }
+  readonly sessions: Pick<DeltaManager, 'fresh'> & Partial<DeltaManager>
   /** Whether an open map or counters are not copied yet. */
   readonly isCopying?: boolean
   readonly startupProblem?: StartupProblem | undefined

@@ -5,6 +5,7 @@ import type { RecordKey } from '../../../../lib/replication/model/record-key.js'
 import { MAX_INACTIVE, type RecordChange } from '../../../../lib/replication/model/record-store.js'
 import { StringIndex } from '../../../../lib/replication/records/string-index.js'
 import type { Replica } from '../../../../lib/replication/replica.js'
+import { canonicalRecords } from '../../../helpers/canonical-records.js'
 import { PerfectNetwork } from '../perfect-network.js'
 
 /** A replica with one derived table: an index of the attribute `user`. */
@@ -97,7 +98,7 @@ export class ImageGroup {
 export function contentOf({ replica, index }: Indexed): object {
   return {
     ready: replica.ready,
-    records: replica.canonicalRecords(),
+    records: canonicalRecords(replica),
     digest: replica.digest(),
     hashes: JSON.stringify(replica.bucketHashes()),
     index: [...index.texts()].sort().map(text => [text, index.count(text), index.keys(text).sort()]),

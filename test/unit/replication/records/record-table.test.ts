@@ -4,9 +4,10 @@ import { ShardedMap } from '../../../../lib/base/collections/sharded-map.js'
 import { SmallMap } from '../../../../lib/base/collections/small-map.js'
 import { bucketOf } from '../../../../lib/replication/records/bucket-index.js'
 import { PackedRecord } from '../../../../lib/replication/records/packed-record.js'
-import { canonicalRecord, ReplicaRecord } from '../../../../lib/replication/records/record.js'
+import { ReplicaRecord } from '../../../../lib/replication/records/record.js'
 import { RecordArena } from '../../../../lib/replication/records/record-arena.js'
 import { RecordTable } from '../../../../lib/replication/records/record-table.js'
+import { canonicalRecord } from '../../../helpers/canonical-records.js'
 
 const ORIGIN = '00112233445566778899aabbccddeeff'
 
@@ -146,7 +147,7 @@ test('an arena keeps every block while others are added and deleted, and release
       blocks.delete(slot)
     } else {
       const block = Buffer.alloc(random(20) === 0 ? 20_000 : random(900), i)
-      blocks.set(arena.put(block), block)
+      blocks.set(put(arena, block), block)
     }
   }
   for (const [slot, block] of blocks) t.true(arena.get(slot).equals(block))
@@ -159,8 +160,8 @@ test('an arena keeps every block while others are added and deleted, and release
 test('a block larger than a slab gets its own slab', t => {
   const arena = new RecordArena()
   const large = Buffer.alloc(3_000_000, 5)
-  const slot = arena.put(large)
-  const other = arena.put(Buffer.from('small'))
+  const slot = put(arena, large)
+  const other = put(arena, Buffer.from('small'))
   t.is(Buffer.compare(arena.get(slot), large), 0)
   arena.delete(slot)
   t.is(arena.get(other).toString(), 'small')
@@ -169,7 +170,7 @@ test('a block larger than a slab gets its own slab', t => {
 
 test('the garbage collector counts the memory that replaces dropped slabs, but not that of a growing arena', t => {
   const arena = new RecordArena()
-  const fill = (): number[] => Array.from({ length: 8 }, (_, n) => arena.put(Buffer.alloc(1_000_000, n)))
+  const fill = (): number[] => Array.from({ length: 8 }, (_, n) => put(arena, Buffer.alloc(1_000_000, n)))
   const shared = (slots: readonly number[]): number =>
     slots.filter(slot => (arena.memory(slot).buffer as unknown) instanceof SharedArrayBuffer).length
   const first = fill()
@@ -218,3 +219,9 @@ test('a value that is sent without a copy is not overwritten by the next write',
   t.true(pieces[0]?.every(byte => byte === 3))
   t.true(held.value('a')?.every(byte => byte === 4))
 })
+
+function put(arena: RecordArena, block: Uint8Array): number {
+  const slot = arena.allocate(block.length)
+  arena.get(slot).set(block)
+  return slot
+}

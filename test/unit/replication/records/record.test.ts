@@ -4,8 +4,9 @@ import { xor } from '../../../../lib/base/collections/hash64.js'
 import { SmallMap } from '../../../../lib/base/collections/small-map.js'
 import type { AttributeState, RecordSnapshot } from '../../../../lib/replication/model/delta.js'
 import { NEVER } from '../../../../lib/replication/model/stamp.js'
-import { CONTEXT_MAX, canonicalRecord, ReplicaRecord } from '../../../../lib/replication/records/record.js'
+import { CONTEXT_MAX, ReplicaRecord } from '../../../../lib/replication/records/record.js'
 import { attributeMix, keyMix, limitMix, presenceMix } from '../../../../lib/replication/records/record-hash.js'
+import { canonicalRecord } from '../../../helpers/canonical-records.js'
 
 const KEY = 'a#1'
 const origin = fc.constantFrom('a', 'b', 'c')

@@ -3,6 +3,7 @@ import type { ReplicaOptionsInput } from '../../../../lib/replication/model/opti
 import type { RecordKey } from '../../../../lib/replication/model/record-key.js'
 import { bucketOf } from '../../../../lib/replication/records/bucket-index.js'
 import type { Replica } from '../../../../lib/replication/replica.js'
+import { canonicalRecords } from '../../../helpers/canonical-records.js'
 import { PerfectNetwork } from '../perfect-network.js'
 
 /** A state transfer of many records asks for every third bucket at a time. */
@@ -54,7 +55,7 @@ test('writes to a record that is still to come arrive with the record and are no
   end()
   t.true(newcomer.ready)
   t.deepEqual(newcomer.digest(), holder.digest())
-  t.deepEqual(newcomer.canonicalRecords(), holder.canonicalRecords())
+  t.deepEqual(canonicalRecords(newcomer), canonicalRecords(holder))
   t.is(newcomer.stats().pulls, 0)
   t.is(newcomer.stats().reconciles, 1)
 })
@@ -158,7 +159,7 @@ for (const [records, requests] of [
     for (let made = 0; made < records; made++) holder.create(new Map([['x', new Uint8Array(8)]]))
     const newcomer = network.add()
     network.run(600)
-    t.deepEqual(newcomer.canonicalRecords(), holder.canonicalRecords())
+    t.deepEqual(canonicalRecords(newcomer), canonicalRecords(holder))
     const sent = network.sent.filter(message => message.kind === 'reconcileRequest' && message.buckets.length > 0)
     t.is(sent.length, requests)
   })

@@ -100,25 +100,8 @@ export interface ExpressMembers {
  * assigning to them throws a TypeError; use `set` for an attribute with such a name.
  */
 export type RequestSession = Session &
-  RequestSessionMethods &
-  // Attributes can have the names of the internal members of `Session`.
-  Record<
-    | 'key'
-    | 'epoch'
-    | 'pendingDelta'
-    | 'writtenBytes'
-    | 'reserved'
-    | 'setReserved'
-    | 'renewId'
-    | 'endBy'
-    | 'freeze'
-    | 'stored'
-    | 'wrote'
-    | 'renamed',
+  RequestSessionMethods & {
     // biome-ignore lint/suspicious/noExplicitAny: an application's attributes have the application's types.
-    any
-  > & {
-    // biome-ignore lint/suspicious/noExplicitAny: as above.
     [name: string]: any
   }
 

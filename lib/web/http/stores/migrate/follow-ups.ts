@@ -5,7 +5,6 @@ import { ignoringArrivals } from '../../../../sessions/contract/change-listeners
 import { isAttribute } from '../../../../sessions/session/attribute-scope.js'
 import type { DeltaManager } from '../../../../sessions/session/delta-manager.js'
 import { ENDS_AT, idIn, PUBLIC_ID } from '../../../../sessions/session/session.js'
-import { clusterTimeOf } from '../../../../sessions/session/session-environment.js'
 import { whyOf } from '../../../../sessions/session/session-invalidation.js'
 import { readNumber } from '../../../../sessions/session/session-numbers.js'
 import { isTemporary } from '../../../../sessions/session/temporary.js'
@@ -75,7 +74,7 @@ export class FollowUps {
     const why = whyOf(change)
     // A copy that has only expired or was evicted may be in use on servers of step 0.
     const isUsed = !markIn(before?.get(MIGRATED)).includes(UNUSED)
-    const isOver = isUsed && (readNumber(before?.get(ENDS_AT)) ?? Infinity) <= clusterTimeOf(this.#deps)()
+    const isOver = isUsed && (readNumber(before?.get(ENDS_AT)) ?? Infinity) <= this.#deps.clusterMs()
     // The member that has enforced a limit or an `endAll` may have no old store.
     if (isOver || (cause === 'local' && why !== 'expired') || why === 'limit' || why === 'forced') this.#delete(id)
   }

@@ -89,7 +89,7 @@ export class Migration implements RunningMigration {
     if (known !== undefined) return known as Migration
     const migration = new Migration(options, app, migrations)
     running.push(migration)
-    deps.channel.kick()
+    deps.channel.group.kick()
     return migration
   }
 

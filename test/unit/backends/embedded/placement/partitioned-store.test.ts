@@ -32,7 +32,6 @@ function loneStore(
     random: { uint32: () => 7, bytes: length => new Uint8Array(length) },
     openTopic: () => topic,
     openRpc: () => ({ request: async () => ({ complete: false, replies: [] }), close: () => {} }) as never,
-    hasEnded: () => false,
     place: { name: 'a', weight: 1, replicationGroup: '', location: '' },
     options: { partitions: 128, backupCopies: 1, backupChoice: 'spread' },
     replication: {},

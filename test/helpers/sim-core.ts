@@ -1,4 +1,4 @@
-import type { Simulator } from './simulator.js'
+import type { Simulator } from '../../lib/testing/simulator.js'
 
 const KIB = 1_024
 
