@@ -2,6 +2,7 @@ import { EventEmitter } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import test from 'ava'
 import { sign } from 'cookie-signature'
+import { TribelineStore } from '../../lib/web/http/express.js'
 import { clusterSession, upgradeSession } from '../../lib/web/http/index.js'
 import type { SignOnOptions } from '../../lib/web/http/requests/use/sign-on-options.js'
 import { type UserMember, userMembers } from '../helpers/user-members.js'
@@ -412,3 +413,19 @@ test('the cookie of a sign-on is signed anew, and counts beside one from before 
   t.is((await new Browser(await serve(['new', 'old'])).get('/who', { cookie })).text, 'ann')
   t.is((await new Browser(await serve(['new'])).get('/who', { cookie })).text, 'ann')
 })
+
+for (const option of ['cluster', 'sessions'])
+  test(`a store with the option ${option} ends the sign-on when it saves a session without its user`, async t => {
+    const [cluster] = userMembers()
+    const options = { cluster, secret, signOn: true }
+    const browser = new Browser(await adapter.serve(t, options, application))
+    const admin = await adapter.serve(t, { ...options, name: 'admin.sid' }, application)
+    const id = (await browser.get('/login')).text
+    const host = option === 'cluster' ? { cluster } : { sessions: cluster.sessions }
+    const store = new TribelineStore({ ...host, principalOf: data => data['user'] })
+    const save = (data: object) => new Promise(done => store.set(id, { cookie: {}, ...data } as never, done))
+    await save({ user: 'ann' })
+    t.is((await browser.at(admin, '/who')).text, 'ann')
+    await save({})
+    t.is((await browser.at(admin, '/who')).text, 'nobody')
+  })
