@@ -95,7 +95,9 @@ function blocksOf<T>(files: CertificateFiles, option: keyof CertificateFiles, pa
   }
   const bytes = isPem(value) ? Buffer.from(value) : attempt(() => readFileSync(value), 'a file that cannot be read')
   // Text around the blocks can have any encoding, and Latin-1 reads all. In a variable, line ends are often written as \n.
-  const text = (fileText(bytes, 'latin1') ?? '\0').replace(/\\[rn]/g, '\n').replace(/^[ \t]*#.*/gm, '')
+  const text = (fileText(bytes, 'latin1') ?? bytes.toString('latin1'))
+    .replace(/\\[rn]/g, '\n')
+    .replace(/^[ \t]*#.*/gm, '')
   if (text.trim() === '') throw refusal('an empty file')
   if (!isPem(text) && text.includes('\0')) throw refusal('binary data, such as DER or PKCS #12')
   if (option === 'key' && /ENCRYPTED PRIVATE|4,ENCRYPTED/.test(text)) throw refusal('a key with a passphrase')
