@@ -4,7 +4,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { blocksOf, manualBlocks } from './manual-blocks.js'
+import { blocksOf, manualBlocks, manualPages } from './manual-blocks.js'
 
 /** Many blocks continue an earlier one, which has made these. */
 const GIVEN = `declare const cluster: import('tribeline').Cluster, channel: import('tribeline').Channel
@@ -13,6 +13,7 @@ declare const sessions: import('tribeline').DeltaManager & Function, users: impo
 const MISSING = /TS(2305|2614|2724|1362|2339|2551|2353|2561|2554):|TS2307: Cannot find module 'tribeline/
 /** A program in JavaScript adds properties to these types of other libraries without declaring them. */
 const NOT_OURS = /on type '(IncomingMessage|Request<|SessionData|Readonly<ContextVariableMap>|unknown)/
+const NAMED_MEMBER = /(?<=`(await )?)(cluster|channel)(?!\.mjs)(\.\w+)+/g
 
 const project = mkdtempSync(join(tmpdir(), 'tribeline-types-'))
 process.on('exit', () => rmSync(project, { recursive: true }))
@@ -28,6 +29,9 @@ for (const { name, language, code } of [...blocksOf(installed, 'README.md'), ...
     programs.set(`${name.replaceAll(' ', '-')}.${code.includes('require(') ? 'c' : 'm'}${language}`, code)
 for (const file of readdirSync(join(installed, 'examples')).filter(file => file.endsWith('.mjs')))
   programs.set(file, readFileSync(join(installed, 'examples', file), 'utf8'))
+// The text names members too, as in `cluster.users.join(session, id)`.
+const text = manualPages(installed).map(page => readFileSync(join(installed, 'lib/docs', page), 'utf8'))
+programs.set('text.mts', text.join().match(NAMED_MEMBER)!.join(';\n'))
 for (const [file, code] of programs) writeFileSync(join(project, file), code)
 writeFileSync(join(project, 'given.d.ts'), GIVEN)
 const compilerOptions = {

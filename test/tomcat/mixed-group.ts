@@ -117,7 +117,7 @@ export class Visitor {
 
   /** Changes the session in Node, or begins it there. */
   async node({ sessions, name }: Cluster, change: (session: Session) => unknown): Promise<void> {
-    const session = sessions.getOrCreate(this.id, { deferred: true })
+    const session = (this.id === undefined ? undefined : sessions.find(this.id)) ?? sessions.create({ deferred: true })
     const route = session.isNew ? `.${name}` : this.fullId.slice(this.id.length)
     await change(session)
     await sessions.commit(session)

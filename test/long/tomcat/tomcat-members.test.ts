@@ -252,7 +252,8 @@ for (const seed of seeds(SEEDS)) {
       const id = step % 5 === 0 ? undefined : pick([...confirmed.keys()].slice(-8))
       for (const member of id === undefined ? [] : serving())
         t.is(member.sessions.find(id!)?.get('n'), confirmed.get(id!), `${member.name} at ${step}`)
-      const session = sessions.getOrCreate(id, { deferred: true }).set('n', step)
+      const session =
+        (id === undefined ? undefined : sessions.find(id)) ?? sessions.create({ deferred: true }).set('n', step)
       const before = session.id
       const act = session.isNew ? 'write' : pick(['write', 'write', 'write', 'rename', 'end'])
       confirmed.delete(before)

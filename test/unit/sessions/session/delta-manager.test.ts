@@ -158,11 +158,9 @@ test('a deferred session is stored by its first commit with an attribute', t => 
   t.false(sessions.find(session.id)?.isNew)
 })
 
-test('getOrCreate does not reuse an unknown id', t => {
+test('create refuses an id that is in use', t => {
   const { sessions } = oneManager()
-  const made = sessions.getOrCreate('made up by an attacker')
-  t.not(made.id, 'made up by an attacker')
-  t.is(sessions.getOrCreate(made.id).id, made.id)
+  const made = sessions.create()
   t.throws(() => sessions.create({ id: made.id }), { code: 'INVALID_STATE' })
 })
 
