@@ -15,15 +15,18 @@ export interface NetworkTap {
   received?(bytes: number, kind: Frame['kind'] | undefined): void
 }
 
+type Streams = ReturnType<Network['secured']>
+
 /** The same network, which also counts traffic. */
 export function tappedNetwork(network: Network, tap: NetworkTap): Network {
   return {
     ...(network.hostName !== undefined && { hostName: network.hostName }),
     addresses: () => network.addresses(),
-    listen: (endpoint, accept) =>
-      network.listen(endpoint, stream => tappedHandlers(accept(tappedStream(stream, tap, false)), tap, false)),
-    connect: (endpoint, timeoutMs, handlers) =>
-      tappedStream(network.connect(endpoint, timeoutMs, tappedHandlers(handlers, tap, true)), tap, true),
+    lookup: name => network.lookup(name),
+    services: name => network.services(name),
+    sourceAddress: to => network.sourceAddress(to),
+    secured: security => tappedStreams(network.secured(security), tap),
+    ...tappedStreams(network, tap),
     async bindDatagram(options, handlers) {
       const socket = await network.bindDatagram(options, {
         failed: error => handlers.failed(error),
@@ -40,6 +43,15 @@ export function tappedNetwork(network: Network, tap: NetworkTap): Network {
         },
       }
     },
+  }
+}
+
+function tappedStreams(network: Streams, tap: NetworkTap): Streams {
+  return {
+    listen: (endpoint, accept) =>
+      network.listen(endpoint, stream => tappedHandlers(accept(tappedStream(stream, tap, false)), tap, false)),
+    connect: (endpoint, timeoutMs, handlers) =>
+      tappedStream(network.connect(endpoint, timeoutMs, tappedHandlers(handlers, tap, true)), tap, true),
   }
 }
 
@@ -60,11 +72,11 @@ function tappedStream(stream: Stream, tap: NetworkTap, dialled: boolean): Stream
         pieces.reduce((sum, { length }) => sum + length, 0),
         dialled,
       )
-      if (stream.writeAll !== undefined) return stream.writeAll(pieces)
-      return pieces.map(piece => stream.write(piece)).every(takesMore => takesMore)
+      return stream.writeAll(pieces)
     },
     end: () => stream.end(),
     destroy: () => stream.destroy(),
+    reset: () => stream.reset(),
     pause: () => stream.pause(),
     resume: () => stream.resume(),
   }

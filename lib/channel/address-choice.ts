@@ -111,7 +111,7 @@ export function discover(network: Network, candidates: readonly string[], member
   const note = (peer: Endpoint): void => {
     if (listed.has(peer.host) || !isAddress(peer.host)) return
     listed.add(peer.host)
-    if (routes.length >= ROUTES_MAX || network.sourceAddress === undefined) return
+    if (routes.length >= ROUTES_MAX) return
     routes.push(network.sourceAddress(peer).then(source => sources.add(source)))
   }
   return {

@@ -1,4 +1,4 @@
-import { type Clock, recentWallOf } from '../base/runtime/runtime.js'
+import type { Clock } from '../base/runtime/runtime.js'
 import type { After } from './coordinator-types.js'
 import { ClusterClock } from './membership/cluster-clock.js'
 import type { Member, MemberId } from './membership/member.js'
@@ -97,7 +97,7 @@ export class ClockReader {
 
   #poll(nowMs: number): void {
     const { clock } = this.#deps
-    if (!this.#clusterClock.poll(recentWallOf(clock), nowMs) || clock.uptime === undefined) return
+    if (!this.#clusterClock.poll(clock.recentWall(), nowMs) || clock.uptime === undefined) return
     const aheadMs = clock.uptime() - nowMs
     this.#clusterClock.slept(aheadMs - this.#uptimeAheadMs)
     this.#uptimeAheadMs = aheadMs

@@ -54,5 +54,5 @@ async function isOffline(
 
 /** A sandbox may forbid the sockets that find routes. Otherwise there is always one to the host's own address. */
 async function findsRoutes(network: Network, own: string): Promise<boolean> {
-  return (await network.sourceAddress?.({ host: own, port: 1 })) !== undefined
+  return (await network.sourceAddress({ host: own, port: 1 })) !== undefined
 }

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { AdminService } from '../admin/index.js'
-import { unreachable } from '../base/runtime/no-network.js'
+import { noNetwork, unreachable } from '../base/runtime/no-network.js'
 import type { Clock, Runtime } from '../base/runtime/runtime.js'
 import { sleep } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
@@ -101,9 +101,10 @@ function onThisHost({ clock, random, network }: Runtime): Runtime {
     clock,
     random,
     network: {
+      ...noNetwork(clock),
       addresses: () => network.addresses(),
-      lookup: async name => (await network.lookup?.(name)) ?? [name],
-      services: async name => (await network.services?.(name)) ?? [],
+      lookup: name => network.lookup(name),
+      services: name => network.services(name),
       listen: (...parameters) => network.listen(...parameters),
       connect(endpoint, timeoutMs, handlers) {
         if (isHere(endpoint.host)) return network.connect(endpoint, timeoutMs, handlers)

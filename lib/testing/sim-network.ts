@@ -165,6 +165,10 @@ export class SimNetwork {
         { address: LOOPBACK, family: 'IPv4', internal: true },
         { address: own, family: 'IPv4', internal: false },
       ],
+      // There is no DNS: a name is passed on to `connect`, which knows only the local ones.
+      lookup: async name => [name],
+      services: async () => [],
+      sourceAddress: async () => undefined,
       ...this.#streamsOf(process, undefined),
       secured: security => this.#streamsOf(process, security),
       bindDatagram: (options, handlers) => this.#bindDatagram(process, options, handlers),
@@ -190,7 +194,7 @@ export class SimNetwork {
       if (this.#listeners.get(name) === listener) this.#listeners.delete(name)
     }
     process.atDeath(close)
-    return { endpoint: { host: endpoint.host, port }, close }
+    return { endpoint: { host: endpoint.host, port }, unref() {}, close }
   }
 
   #nextPort(address: string): number {

@@ -52,6 +52,8 @@ export class SimProcess {
         return recentMs
       },
       recent: () => recentMs,
+      recentWall: () => this.clock.wall(),
+      cpuMs: () => 0,
       idleMs: () => (this.#state === 'paused' ? this.#pausedAtMs : this.#awakeMs()) - this.#pausedMs,
       setTimer: (delayMs, run) => {
         const readClockAndRun = (): void => {

@@ -106,6 +106,10 @@ export class SimStream implements Stream {
     return false
   }
 
+  writeAll(pieces: readonly Uint8Array[]): boolean {
+    return this.write(Buffer.concat(pieces))
+  }
+
   end(): void {
     if (this.#state === 'closed' || this.#state === 'ending') return
     this.#state = 'ending'

@@ -216,10 +216,10 @@ export function networkConformance(
     await net.until(() => ran.includes('late'))
     t.deepEqual(ran, ['soon', 'early', 'late'])
     // Host timers are rounded to whole milliseconds.
-    t.true((clock.recent?.() ?? 0) >= start + 19, 'before a timer runs there is a look')
+    t.true(clock.recent() >= start + 19, 'before a timer runs there is a look')
     const end = clock.monotonic()
     t.true(end - start >= 19)
-    t.is(clock.recent?.(), end)
+    t.is(clock.recent(), end)
     t.true(clock.wall() > 0)
   })
 }

@@ -1,5 +1,6 @@
-import type { Clock, Runtime } from '../../lib/base/runtime/runtime.js'
+import type { Runtime } from '../../lib/base/runtime/runtime.js'
 import { patientRuntime } from './patient-runtime.js'
+import { plainClock } from './plain-runtime.js'
 
 const startedAt = Date.now()
 
@@ -10,11 +11,11 @@ const startedAt = Date.now()
 export function fasterRuntime(factor: number): Runtime {
   const runtime = patientRuntime()
   const { clock } = runtime
-  const faster: Clock = {
+  const faster = plainClock({
     wall: () => startedAt + (clock.wall() - startedAt) * factor,
     monotonic: () => clock.monotonic() * factor,
     setTimer: (delayMs, run) => clock.setTimer(delayMs / factor, run),
     soon: run => clock.soon(run),
-  }
+  })
   return { ...runtime, clock: faster }
 }

@@ -1,5 +1,6 @@
 import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
-import type { Clock, Runtime } from '../../lib/base/runtime/runtime.js'
+import type { Runtime } from '../../lib/base/runtime/runtime.js'
+import { plainClock } from './plain-runtime.js'
 
 /** The host's runtime, with clocks that jump as after a freeze. If the machine was suspended, the monotonic one does not. */
 export interface JumpingRuntime extends Runtime {
@@ -10,12 +11,12 @@ export function jumpingRuntime(): JumpingRuntime {
   const runtime = createNodeRuntime()
   const real = runtime.clock
   let [wallMs, monotonicMs] = [0, 0]
-  const clock: Clock = {
+  const clock = plainClock({
     wall: () => real.wall() + wallMs,
     monotonic: () => real.monotonic() + monotonicMs,
     setTimer: (delayMs, run) => real.setTimer(delayMs, run),
     soon: run => real.soon(run),
-  }
+  })
   return {
     ...runtime,
     clock,

@@ -11,6 +11,7 @@ import type {
 } from '../../lib/replication/model/record-store.js'
 import { MAX_INACTIVE } from '../../lib/replication/model/record-store.js'
 import type { Dot, Stamp } from '../../lib/replication/model/stamp.js'
+import { PlainClock } from './plain-runtime.js'
 
 interface Cell {
   readonly stamp: Stamp
@@ -25,7 +26,7 @@ interface Delta {
 }
 
 /** A clock whose time advances only when the test tells it to. Its timers are the host's, and keep no process alive. */
-export class ManualClock implements Clock {
+export class ManualClock extends PlainClock {
   nowMs = 1_000_000
   wall(): number {
     return this.nowMs

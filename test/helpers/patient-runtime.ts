@@ -1,5 +1,6 @@
 import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
-import type { Clock, Runtime } from '../../lib/base/runtime/runtime.js'
+import type { Runtime } from '../../lib/base/runtime/runtime.js'
+import { plainClock } from './plain-runtime.js'
 
 const TURN_MAX_MS = 50
 
@@ -37,7 +38,7 @@ export function patientRuntime(): PatientRuntime {
   let pausedAtMs: number | undefined
   const monotonic = (): number => pausedAtMs ?? threadMs() - behindMs
   const wallOffsetMs = real.wall() - monotonic()
-  const clock: Clock = {
+  const clock = plainClock({
     monotonic,
     wall: () => Math.round(wallOffsetMs + monotonic()),
     soon: run => real.soon(run),
@@ -52,7 +53,7 @@ export function patientRuntime(): PatientRuntime {
       let timer = real.setTimer(delayMs, check)
       return { cancel: () => timer.cancel() }
     },
-  }
+  })
   return {
     ...runtime,
     clock,

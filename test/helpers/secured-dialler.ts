@@ -2,7 +2,7 @@
 import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
 
 const keys = [{ id: 'shared', key: new Uint8Array(32).fill(1) }]
-const network = createNodeRuntime().network.secured?.({ keys, acceptsPlain: false, refused: () => {} })
+const network = createNodeRuntime().network.secured({ keys, acceptsPlain: false, refused: () => {} })
 const alive = setInterval(() => {}, 60_000)
 const stream = network?.connect({ host: '127.0.0.1', port: Number(process.argv[2]) }, 5_000, {
   data: () => {},

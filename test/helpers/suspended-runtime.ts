@@ -1,5 +1,6 @@
 import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
-import type { Clock, Runtime } from '../../lib/base/runtime/runtime.js'
+import type { Runtime } from '../../lib/base/runtime/runtime.js'
+import { plainClock } from './plain-runtime.js'
 
 /** A running process reads the clock far more often than this. A longer gap means that it was stopped. */
 const STOPPED_MS = 1_000
@@ -16,11 +17,11 @@ export function suspendedRuntime(): Runtime {
     lookedAtMs = nowMs
     return nowMs - leftOutMs
   }
-  const own: Clock = {
+  const own = plainClock({
     wall: () => clock.wall(),
     monotonic,
     setTimer: (delayMs, run) => clock.setTimer(delayMs, run),
     soon: run => clock.soon(run),
-  }
+  })
   return { ...runtime, clock: own }
 }

@@ -1,4 +1,5 @@
-import type { Clock, Timer } from '../../lib/base/runtime/runtime.js'
+import type { Timer } from '../../lib/base/runtime/runtime.js'
+import { PlainClock } from './plain-runtime.js'
 
 interface Due {
   readonly atMs: number
@@ -6,7 +7,7 @@ interface Due {
 }
 
 /** A clock that only the test moves. It runs the timers that become due, in order. */
-export class VirtualClock implements Clock {
+export class VirtualClock extends PlainClock {
   nowMs = 0
   /** How far the wall clock is ahead by itself: it was set, or the machine was suspended. */
   wallAheadMs = 0

@@ -2,10 +2,11 @@ import { createSocket } from 'node:dgram'
 import test from 'ava'
 import { InvalidStateError, ListenError } from '../../lib/base/errors.js'
 import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
-import type { Network, Runtime } from '../../lib/base/runtime/runtime.js'
+import type { Runtime } from '../../lib/base/runtime/runtime.js'
 import type { Channel } from '../../lib/channel/channel.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
 import { encodeDatagram } from '../../lib/channel/wire/datagram.js'
+import { networkWith } from '../helpers/plain-runtime.js'
 import { testWith } from '../helpers/platform.js'
 import { channelRuntime, destroyAll, sees, testChannel, testGroup } from './channel-helpers.js'
 
@@ -36,12 +37,10 @@ function watched(): Watched {
     made.step(`after ${what}`)
     return opened
   }
-  const tracking: Network = {
-    addresses: () => network.addresses(),
-    connect: (endpoint, timeoutMs, handlers) => network.connect(endpoint, timeoutMs, handlers),
+  const tracking = networkWith(network, {
     listen: (endpoint, accept) => tracked('listener', () => network.listen(endpoint, accept)),
     bindDatagram: (options, handlers) => tracked('socket', () => network.bindDatagram(options, handlers)),
-  }
+  })
   const made: Watched = { runtime: { ...runtime, network: tracking }, open, step() {} }
   return made
 }

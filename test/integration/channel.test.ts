@@ -10,6 +10,7 @@ import { dispatch } from '../../lib/channel/interceptors/dispatch.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
 import { throughput } from '../../lib/channel/interceptors/throughput.js'
 import { until } from '../helpers/loopback-cluster.js'
+import { networkWith } from '../helpers/plain-runtime.js'
 import { testWith } from '../helpers/platform.js'
 import { channelRuntime, destroyAll, sees, testChannel, testGroup } from './channel-helpers.js'
 
@@ -147,12 +148,9 @@ test('a member that hears no datagrams stays, and gets its heartbeats over the c
   const { network } = channelRuntime
   const deaf: Runtime = {
     ...channelRuntime,
-    network: {
-      addresses: () => network.addresses(),
-      listen: (endpoint, accept) => network.listen(endpoint, accept),
-      connect: (endpoint, timeoutMs, handlers) => network.connect(endpoint, timeoutMs, handlers),
+    network: networkWith(network, {
       bindDatagram: (options, handlers) => network.bindDatagram(options, { ...handlers, message() {} }),
-    },
+    }),
   }
   const membership = { dropTime: 600 }
   const a = testChannel(group, 'a', { runtime: deaf, membership })

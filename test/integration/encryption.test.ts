@@ -268,7 +268,7 @@ test('a peer that ends its connections is not reported as having another secret'
     acceptsPlain: false,
     refused: (_: unknown, why: string) => refusals.push(why),
   }
-  const secured = createNodeRuntime().network.secured!(security as never)
+  const secured = createNodeRuntime().network.secured(security as never)
   let dialled: Stream | undefined
   const listener = await secured.listen({ host: '127.0.0.1', port: 0 }, accepted => ({
     data() {

@@ -9,6 +9,7 @@ import { FrameDecoder, PREFIX_BYTES } from '../../lib/channel/wire/frame.js'
 import type { Frame } from '../../lib/channel/wire/messages.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { until } from '../helpers/loopback-cluster.js'
+import { networkWith, plainClock } from '../helpers/plain-runtime.js'
 
 /** Times, addresses and names as the frozen messages have them. */
 const GOLDEN = { group: 'shop', host: '10.0.0.1', port: 4_000, wallMs: 1_750_000_000_123 }
@@ -79,19 +80,16 @@ async function member(t: ExecutionContext, port: number): Promise<Cluster> {
   const offsetMs = GOLDEN.wallMs - clock.wall()
   const runtime: Runtime = {
     random,
-    clock: {
+    clock: plainClock({
       wall: () => clock.wall() + offsetMs,
       monotonic: () => clock.monotonic(),
       soon: run => clock.soon(run),
       setTimer: (delayMs, run) => clock.setTimer(delayMs, run),
-    },
-    network: {
-      addresses: () => network.addresses(),
-      listen: (endpoint, accept) => network.listen(endpoint, accept),
-      bindDatagram: (options, handlers) => network.bindDatagram(options, handlers),
+    }),
+    network: networkWith(network, {
       connect: (to, timeoutMs, handlers) =>
         network.connect(to.host === GOLDEN.host ? { host: '127.0.0.1', port } : to, timeoutMs, handlers),
-    },
+    }),
   }
   const cluster = await createCluster({
     name: 'today',

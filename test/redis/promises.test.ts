@@ -1,7 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import test from 'ava'
 import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
-import type { Clock } from '../../lib/base/runtime/runtime.js'
 import type { Cluster } from '../../lib/cluster/cluster.js'
 import { TribelineStore } from '../../lib/web/http/stores/express-session.js'
 import { Browser } from '../conformance/adapter-suite.js'
@@ -12,6 +11,7 @@ import { sessionStoreSuite } from '../conformance/session-store-suite.js'
 import type { SetUp } from '../conformance/set-ups.js'
 import { unstoredLogouts } from '../conformance/unstored-logouts.js'
 import { Gate } from '../helpers/gate.js'
+import { plainClock } from '../helpers/plain-runtime.js'
 import { clientOf, redisGroup } from './redis-group.js'
 
 const inRedis: SetUp = {
@@ -68,12 +68,12 @@ sessionStoreSuite(test.serial, 'Redis, store', async t => {
   const { clock, ...host } = createNodeRuntime()
   let aheadMs = 0
   const wall = (): number => clock.wall() + aheadMs
-  const ahead: Clock = {
+  const ahead = plainClock({
     wall,
     monotonic: () => clock.monotonic() + aheadMs,
     setTimer: (ms, run) => clock.setTimer(ms, run),
     soon: run => clock.soon(run),
-  }
+  })
   const cluster = await member('a', {
     runtime: { ...host, clock: ahead },
     replication: { joinTimeoutMs: 0, stallFenceMs: 600_000 },

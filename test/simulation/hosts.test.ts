@@ -156,7 +156,10 @@ const withOnly =
   (network: Network): Partial<Network> => ({
     addresses: () => ['127.0.0.1', ...own].map((address, at) => ({ address, family: 'IPv4', internal: at === 0 })),
     sourceAddress: async ({ host }) => (host.startsWith('127.') ? '127.0.0.1' : own.find(one => one === host)),
-    secured: security => ({ ...network.secured!(security), listen: async endpoint => ({ endpoint, close() {} }) }),
+    secured: security => ({
+      ...network.secured(security),
+      listen: async endpoint => ({ endpoint, unref() {}, close() {} }),
+    }),
     lookup: async name => (name === 'this-host' ? ['127.0.1.1'] : Promise.reject(new Error('EAI_AGAIN'))),
   })
 const routed = (network: Network): Partial<Network> => ({
@@ -288,7 +291,7 @@ const withStreams =
   (change: (streams: Streams, clock: Clock) => Partial<Streams>) =>
   (network: Network, clock: Clock): Partial<Network> => ({
     ...change(network, clock),
-    secured: security => ({ ...network.secured!(security), ...change(network.secured!(security), clock) }),
+    secured: security => ({ ...network.secured(security), ...change(network.secured(security), clock) }),
   })
 type Streams = Pick<Network, 'listen' | 'connect'>
 

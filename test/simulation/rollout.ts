@@ -122,7 +122,7 @@ export class Rollout {
     return {
       ...network,
       secured: security => {
-        const { listen, connect } = network.secured!(security)
+        const { listen, connect } = network.secured(security)
         return { listen, connect: (endpoint, ...rest) => connect(behindFirewall(endpoint), ...rest) }
       },
       lookup: async asked => {
@@ -151,7 +151,6 @@ function stalling(stream: Stream, bytesMax: () => number | undefined): Stream {
   const write = stream.write.bind(stream)
   let isStalled = false
   return Object.assign(stream, {
-    writeAll: undefined,
     write: (bytes: Uint8Array) => (isStalled ||= bytes.length > (bytesMax() ?? Infinity)) || write(bytes),
   })
 }

@@ -37,7 +37,7 @@ export class Activity {
     this.#deps = deps
     this.#lastTick = new LastTick({
       monotonic: () => clock.monotonic(),
-      wall: () => clock.recentWall?.() ?? clock.wall(),
+      wall: () => clock.recentWall(),
     })
     this.#usedMs = clock.monotonic()
     this.#tickLater(this.#usedMs)

@@ -113,13 +113,10 @@ export class DatabaseWriter {
 
   /** Call when the session has a new write. It is sent at the end of this turn, together with others of the same turn. */
   send(record: DatabaseRecord, bytes: number): void {
-    const { clock } = this.#deps
     this.#queuedBytes += bytes + OVERHEAD
     if (this.#running.has(record) || this.#held.has(record)) return
     this.#running.add(record)
-    const run = (): void => void this.#pump(record)
-    if (clock.next === undefined) clock.soon(run)
-    else clock.next(run)
+    this.#deps.clock.next(() => void this.#pump(record))
   }
 
   /** Ends a session in the database. Its writes that have not been sent are dropped. */

@@ -4,7 +4,10 @@ import type { Clock, Endpoint, Network, Stream, StreamHandlers } from './runtime
 export function noNetwork(clock: Clock): Network {
   const network: Network = {
     addresses: () => [],
-    listen: async endpoint => ({ endpoint, close() {} }),
+    lookup: async () => [],
+    services: async () => [],
+    sourceAddress: async () => undefined,
+    listen: async endpoint => ({ endpoint, unref() {}, close() {} }),
     connect: (endpoint, _timeoutMs, handlers) => unreachable(clock, endpoint, handlers),
     secured: () => network,
     bindDatagram: async () => ({ send() {}, close() {} }),
@@ -15,5 +18,6 @@ export function noNetwork(clock: Clock): Network {
 /** A stream that fails to connect. */
 export function unreachable(clock: Clock, remote: Endpoint, handlers: StreamHandlers): Stream {
   clock.soon(() => handlers.closed('unreachable'))
-  return { remote, bufferedBytes: 0, write: () => true, end() {}, destroy() {}, pause() {}, resume() {} }
+  const ignored = { end() {}, destroy() {}, reset() {}, pause() {}, resume() {} }
+  return { remote, bufferedBytes: 0, write: () => true, writeAll: () => true, ...ignored }
 }

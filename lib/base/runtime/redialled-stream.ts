@@ -40,7 +40,7 @@ export class RedialledStream implements Stream {
 
   writeAll(pieces: readonly Uint8Array[]): boolean {
     for (const piece of pieces) this.#remember(piece)
-    return this.#stream.writeAll?.(pieces) ?? pieces.reduce((_, piece) => this.#stream.write(piece), true)
+    return this.#stream.writeAll(pieces)
   }
 
   end(): void {
@@ -52,7 +52,7 @@ export class RedialledStream implements Stream {
   }
 
   reset(): void {
-    this.#last().reset?.()
+    this.#last().reset()
   }
 
   pause(): void {

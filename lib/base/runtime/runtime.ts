@@ -6,16 +6,6 @@ export interface Timer {
   cancel(): void
 }
 
-/** The clock's last monotonic reading, or a new one if the clock keeps none. */
-export function recentOf(clock: Clock): number {
-  return clock.recent?.() ?? clock.monotonic()
-}
-
-/** The wall clock's time to the precision of {@link recentOf}, or a new reading of it. */
-export function recentWallOf(clock: Clock): number {
-  return clock.recentWall?.() ?? clock.wall()
-}
-
 /** Time. All values are milliseconds. */
 export interface Clock {
   /** The host's wall clock since the epoch. It may jump: it is no measure of how much time has gone by. */
@@ -24,25 +14,25 @@ export interface Clock {
   monotonic(): number
   /**
    * The last result of `monotonic`, for any caller. It is free, while reading the clock costs as much as a small message. The
-   * clock is read before each timer, and before a connection passes on its input. Unset: `monotonic` is called.
+   * clock is read before each timer, and before a connection passes on its input.
    */
-  recent?(): number
-  /** The wall clock's time at the moment of `recent`, a few microseconds old at most. Unset: `wall` is asked. */
-  recentWall?(): number
+  recent(): number
+  /** The wall clock's time at the moment of `recent`, a few microseconds old at most. */
+  recentWall(): number
   /** Like `monotonic`, with the time in which the machine was suspended. Asked if the wall clock has jumped. Unset: unknown. */
   uptime?(): number
-  /** The CPU time that this process has used. Unset: unknown. */
-  cpuMs?(): number
-  /** How long the event loop has waited for input or timers, in total. Unset: unknown. */
-  idleMs?(): number
+  /** The CPU time that this process has used. */
+  cpuMs(): number
+  /** How long the event loop has waited for input or timers, in total. */
+  idleMs(): number
   /** Runs once after `delayMs`; never keeps the process alive. */
   setTimer(delayMs: number, run: () => void): Timer
   /** Keeps the process alive until the result is cancelled. Unset: a listening socket does that all the time. */
   hold?(): Timer
   /** Runs once at the end of this turn of the event loop, after the input at hand has been read. */
   soon(run: () => void): void
-  /** Runs once when the code that runs now has returned, before more input is read. Unset: `soon` is used. */
-  next?(run: () => void): void
+  /** Runs once when the code that runs now has returned, before more input is read. */
+  next(run: () => void): void
 }
 
 /** Randomness. */
@@ -74,14 +64,14 @@ export interface Stream {
   readonly bufferedBytes: number
   /** Hands bytes over in order. They must not change until `bufferedBytes` is 0. `false`: full, wait for `drain`. */
   write(bytes: Uint8Array): boolean
-  /** Like `write`, for several pieces in one system call. Unset: they are joined first. */
-  writeAll?(pieces: readonly Uint8Array[]): boolean
+  /** Like `write`, for several pieces in one system call. */
+  writeAll(pieces: readonly Uint8Array[]): boolean
   /** Sends what is buffered, then closes. */
   end(): void
   /** Closes at once, dropping what is buffered. `closed('local')` follows. */
   destroy(): void
-  /** Like `destroy`, but also drops bytes that the system has taken and not sent yet. Unset: not supported. */
-  reset?(): void
+  /** Like `destroy`, but also drops bytes that the system has taken and not sent yet. */
+  reset(): void
   /** Stops calls of `data`, so that the sender gets backpressure. */
   pause(): void
   /** Lets `data` go on. */
@@ -134,7 +124,7 @@ export interface Listener {
   /** Where it listens, with the port it got. */
   readonly endpoint: Endpoint
   /** Lets the process exit although this socket is open. */
-  unref?(): void
+  unref(): void
   /** Stops listening; accepted streams live on. */
   close(): void
 }
@@ -176,12 +166,12 @@ export interface Network {
   readonly hostName?: string
   /** The host's own addresses; `internal` marks the loopback interface. */
   addresses(): readonly { readonly address: string; readonly family: 'IPv4' | 'IPv6'; readonly internal: boolean }[]
-  /** All IP addresses of a name; rejects with the system's error (`code` ENOTFOUND …). Unset: `connect` looks names up. */
-  lookup?(name: string): Promise<readonly string[]>
-  /** Where the SRV records of a name lead; rejects as `lookup` does. Unset: there are none. */
-  services?(name: string): Promise<readonly Endpoint[]>
+  /** All IP addresses of a name; rejects with the system's error (`code` ENOTFOUND …). */
+  lookup(name: string): Promise<readonly string[]>
+  /** Where the SRV records of a name lead; rejects as `lookup` does. */
+  services(name: string): Promise<readonly Endpoint[]>
   /** The own address from which the system would reach an IP address. Sends nothing and never rejects. Undefined: no route. */
-  sourceAddress?(to: Endpoint): Promise<string | undefined>
+  sourceAddress(to: Endpoint): Promise<string | undefined>
   /**
    * Rejects with the system's error (`code` EADDRINUSE …). `accept` returns the handlers of each new stream. `isShared`:
    * the workers of a `node:cluster` share the port and its connections.
@@ -189,8 +179,8 @@ export interface Network {
   listen(endpoint: Endpoint, accept: (stream: Stream) => StreamHandlers, isShared?: boolean): Promise<Listener>
   /** Starts to connect. Not opened within `timeoutMs`: `closed('timeout')`. Bytes may be written before it is open. */
   connect(endpoint: Endpoint, timeoutMs: number, handlers: StreamHandlers): Stream
-  /** Listens and connects likewise, with encrypted streams. Unset: this network cannot encrypt. */
-  secured?(security: StreamSecurity): Pick<Network, 'listen' | 'connect'>
+  /** Listens and connects likewise, with encrypted streams. */
+  secured(security: StreamSecurity): Pick<Network, 'listen' | 'connect'>
   /** Rejects with the system's error, for instance when the multicast interface does not exist. */
   bindDatagram(options: DatagramOptions, handlers: DatagramHandlers): Promise<DatagramSocket>
 }

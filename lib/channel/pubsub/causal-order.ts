@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import { type Clock, recentOf, type Timer } from '../../base/runtime/runtime.js'
+import type { Clock, Timer } from '../../base/runtime/runtime.js'
 import { TimeLimit } from '../../base/runtime/time-limit.js'
 import type { Member, MemberId } from '../membership/member.js'
 import { ID_BYTES } from '../wire/id-table.js'
@@ -59,7 +59,7 @@ export class CausalOrder {
   /** The causes for this member's next batch. If they need more than `bytesMax`, they are left for a later one. */
   takeCauses(bytesMax: number): Cause[] {
     if (this.#received.size === 0 || this.#received.size * CAUSE_BYTES > bytesMax) return []
-    const nowMs = recentOf(this.#deps.clock)
+    const nowMs = this.#deps.clock.recent()
     const causes = Array.from(this.#received, ([id, { number, atMs }]) => ({
       publisher: Buffer.from(id, 'hex'),
       number,
@@ -166,7 +166,7 @@ export class CausalOrder {
   }
 
   #deliver(batch: Batch, from: Member): void {
-    this.#received.set(from.id, { number: batch.number, atMs: recentOf(this.#deps.clock) })
+    this.#received.set(from.id, { number: batch.number, atMs: this.#deps.clock.recent() })
     this.#deps.deliver(batch, from)
   }
 }

@@ -49,7 +49,7 @@ export class SecureNetwork implements Network {
     this.#random = world.random
     this.#security = security
     this.#listener = listener
-    this.#streams = this.#secured({
+    this.#streams = this.secured({
       keys: keys.map(one => ({ id: one.id, key: one.stream() })),
       certificates,
       acceptsPlain,
@@ -61,16 +61,16 @@ export class SecureNetwork implements Network {
     return this.#network.addresses()
   }
 
-  async lookup(name: string): Promise<readonly string[]> {
-    return (await this.#network.lookup?.(name)) ?? [name]
+  lookup(name: string): Promise<readonly string[]> {
+    return this.#network.lookup(name)
   }
 
-  async services(name: string): Promise<readonly Endpoint[]> {
-    return (await this.#network.services?.(name)) ?? []
+  services(name: string): Promise<readonly Endpoint[]> {
+    return this.#network.services(name)
   }
 
-  async sourceAddress(to: Endpoint): Promise<string | undefined> {
-    return await this.#network.sourceAddress?.(to)
+  sourceAddress(to: Endpoint): Promise<string | undefined> {
+    return this.#network.sourceAddress(to)
   }
 
   listen(...parameters: Parameters<Network['listen']>): ReturnType<Network['listen']> {
@@ -113,10 +113,7 @@ export class SecureNetwork implements Network {
     }
   }
 
-  #secured(security: StreamSecurity): Pick<Network, 'listen' | 'connect'> {
-    if (this.#network.secured === undefined) {
-      throw new InvalidOptionError('runtime', 'one whose network can encrypt, because there is a secret', this.#network)
-    }
+  secured(security: StreamSecurity): Pick<Network, 'listen' | 'connect'> {
     try {
       return this.#network.secured(security)
     } catch (error) {

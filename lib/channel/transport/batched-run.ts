@@ -41,7 +41,7 @@ export class BatchedRun {
 
   ask(): void {
     if (this.#askers++ > 0) return
-    if (this.#waits || this.#isBusy || this.#clock.next === undefined) return this.#clock.soon(this.#end)
+    if (this.#waits || this.#isBusy) return this.#clock.soon(this.#end)
     this.#isDue = true
     this.#clock.next(this.#now)
     if (this.#mayRunEarly) early.push(this)

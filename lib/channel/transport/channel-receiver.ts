@@ -1,14 +1,5 @@
 import { ListenError, ProtocolError } from '../../base/errors.js'
-import {
-  type Clock,
-  type Endpoint,
-  type Listener,
-  type Network,
-  recentOf,
-  type Stream,
-  type StreamHandlers,
-  type Timer,
-} from '../../base/runtime/runtime.js'
+import type { Clock, Endpoint, Listener, Network, Stream, StreamHandlers, Timer } from '../../base/runtime/runtime.js'
 import { TimeLimit } from '../../base/runtime/time-limit.js'
 import type { Member, MemberId } from '../membership/member.js'
 import { ownAddress } from '../membership/own-address.js'
@@ -98,7 +89,7 @@ export class ChannelReceiver {
     for (let tried = port; tried <= last; tried += 1) {
       try {
         this.#listener = await this.#network.listen({ host, port: tried }, stream => this.#accept(stream))
-        if (this.#context.clock.hold !== undefined) this.#listener.unref?.()
+        if (this.#context.clock.hold !== undefined) this.#listener.unref()
         return this.#listener.endpoint
       } catch (error) {
         const { code = '', message } = error as Error & { readonly code?: string }
@@ -276,7 +267,7 @@ class AcceptedConnection {
   /** An acknowledgement is cumulative, so a peer that does not read gets one later instead of many. */
   #sendAck(): void {
     if (this.#acknowledged === this.#received || this.#connection.congested) return
-    const nowMs = recentOf(this.#clock)
+    const nowMs = this.#clock.recent()
     if (!this.#ackWanted && nowMs - this.#acknowledgedMs < PROGRESS_MS) return
     this.#ackWanted = false
     this.#acknowledged = this.#received

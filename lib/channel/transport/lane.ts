@@ -1,6 +1,6 @@
 import debugging from 'debug'
 import { ProtocolError } from '../../base/errors.js'
-import { recentOf, type StreamEnd, type Timer } from '../../base/runtime/runtime.js'
+import type { StreamEnd, Timer } from '../../base/runtime/runtime.js'
 import type { Member } from '../membership/member.js'
 import { encodeFrame } from '../wire/codec.js'
 import { type FrameChunk, frames, release } from '../wire/frame-space.js'
@@ -131,7 +131,7 @@ export class Lane {
   get waitingMs(): number {
     if (this.#isHeld) return 0
     const oldest = this.#queue[this.#head]
-    return oldest === undefined ? 0 : recentOf(this.#context.clock) - oldest.at
+    return oldest === undefined ? 0 : this.#context.clock.recent() - oldest.at
   }
 
   /** Hands a frame over if it leaves at once; `false`: it has to wait. */
@@ -149,7 +149,7 @@ export class Lane {
     const { frame, body } = item
     const bodyChunks = body === undefined ? NO_CHUNKS : body.flatMap(piece => frames.hold(memoryOf(piece)) ?? [])
     const { clock } = this.#context
-    const at = this.queued === 0 ? clock.monotonic() : recentOf(clock)
+    const at = this.queued === 0 ? clock.monotonic() : clock.recent()
     this.#queue.push({ item, at, chunk: frames.hold(memoryOf(frame)), bodyChunks })
     this.connect()
   }

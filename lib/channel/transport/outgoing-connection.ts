@@ -18,7 +18,7 @@ interface OutgoingHandlers {
 /** What every connection of ours is made with. */
 export interface DialContext {
   readonly clock: Clock
-  readonly network: Network
+  readonly network: Pick<Network, 'connect'>
   readonly maxFrameBytes: number
   readonly dialTimeoutMs: number
   readonly health?: Health | undefined

@@ -1,4 +1,4 @@
-import { type Clock, recentOf } from '../../base/runtime/runtime.js'
+import type { Clock } from '../../base/runtime/runtime.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import { NOTHING_WANTED } from '../../channel/receipt-rules.js'
 import type { SendReceipt, Topic, TopicSendOptions } from '../../channel/topic.js'
@@ -40,7 +40,7 @@ export class Link {
 
   /** @throws {ProtocolError} */
   read(payload: Uint8Array, from: MemberId): TableMessage | 'waiting' | 'incomplete' {
-    const bytes = this.#defragmenter.take(payload, from, recentOf(this.#clock))
+    const bytes = this.#defragmenter.take(payload, from, this.#clock.recent())
     return typeof bytes === 'string' ? bytes : decodeTableMessage(bytes)
   }
 

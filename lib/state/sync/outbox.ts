@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer'
-import { type Clock, recentOf, type Timer } from '../../base/runtime/runtime.js'
+import type { Clock, Timer } from '../../base/runtime/runtime.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import { copiesOfClient } from '../../channel/receipt-rules.js'
 import type { SendReceipt } from '../../channel/topic.js'
@@ -85,7 +85,7 @@ export class Outbox {
 
   /** Whether nothing was sent for this long. */
   isQuietFor(ms: number): boolean {
-    return recentOf(this.#deps.clock) - this.#sentAtMs >= ms
+    return this.#deps.clock.recent() - this.#sentAtMs >= ms
   }
 
   /** Call it for each message that arrives; see `BatchedRun.renew`. */
@@ -119,7 +119,7 @@ export class Outbox {
     this.#wanted = undefined
     this.#waiting = []
     this.#isUrgent = false
-    this.#sentAtMs = recentOf(clock)
+    this.#sentAtMs = clock.recent()
     const number = ++this.#sent
     this.#deps.flushed()
     if (bytes === undefined) return

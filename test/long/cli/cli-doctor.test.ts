@@ -6,10 +6,11 @@ import { freePort } from '../../../examples/demo/free-port.js'
 import { tomcatHome } from '../../../lib/backends/tomcat/index.js'
 import { encodeMember } from '../../../lib/backends/tomcat/tribes/member-package.js'
 import { createNodeRuntime } from '../../../lib/base/runtime/node-runtime.js'
-import type { Clock, Network, Runtime } from '../../../lib/base/runtime/runtime.js'
+import type { Network, Runtime } from '../../../lib/base/runtime/runtime.js'
 import { encodeFrame } from '../../../lib/channel/wire/codec.js'
 import { type Cluster, type ClusterOptions, createCluster } from '../../../lib/index.js'
 import { multicastPort } from '../../helpers/loopback-cluster.js'
+import { plainClock } from '../../helpers/plain-runtime.js'
 import { command, dialledIn, runHere, secretFile } from '../../integration/cli-helpers.js'
 
 const SECRET = 'a secret that only this test knows'
@@ -331,12 +332,12 @@ test.serial('the doctor reports clocks that differ by more than 10 s', async t =
   const group = groupName()
   const runtime = createNodeRuntime()
   const { clock } = runtime
-  const late: Clock = {
+  const late = plainClock({
     wall: () => clock.wall() - 60_000,
     monotonic: () => clock.monotonic(),
     setTimer: (delayMs, run) => clock.setTimer(delayMs, run),
     soon: run => clock.soon(run),
-  }
+  })
   const web = await member(t, 'web1', { group, runtime: { ...runtime, clock: late } })
   const verdict = await verdictOf(['--group', group, '--member', at(web)])
   t.deepEqual(verdict.causes, ['clock'])

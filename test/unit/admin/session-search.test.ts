@@ -6,6 +6,7 @@ import { CompositeStore } from '../../../lib/sessions/contract/composite-store.j
 import type { SessionBackend } from '../../../lib/sessions/contract/session-backend.js'
 import type { Topology } from '../../../lib/sessions/contract/topology.js'
 import { SimCluster } from '../../../lib/testing/index.js'
+import { plainClock } from '../../helpers/plain-runtime.js'
 
 test('a search takes many short steps, and tells if it did not see everything', async t => {
   const cluster = new SimCluster({
@@ -15,7 +16,7 @@ test('a search takes many short steps, and tells if it did not see everything', 
   const [a] = await cluster.started('a')
   const ids = Array.from({ length: 2_000 }, () => a!.sessions.create().id)
   let [nowMs, turns] = [0, 0]
-  const clock = {
+  const clock = plainClock({
     wall: () => nowMs,
     // Each look at this clock takes 0.1 ms.
     monotonic: () => (nowMs += 0.1),
@@ -24,7 +25,7 @@ test('a search takes many short steps, and tells if it did not see everything', 
       turns++
       setImmediate(run)
     },
-  }
+  })
   const search = new SessionSearch(a!, backendOf(a!), clock)
   const prefix = (ids[1_500] as string).slice(0, 8)
   const { sessions, more } = await search.find({ idPrefix: prefix })

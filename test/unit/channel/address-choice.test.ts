@@ -106,7 +106,7 @@ for (const [title, row] of Object.entries(ROWS)) {
           async listen(endpoint) {
             seen.listens = endpoint.host
             seen.waitsMs = Math.round(runtime.clock.monotonic() - startMs)
-            return { endpoint, close() {} }
+            return { endpoint, unref() {}, close() {} }
           },
         }
         const network = { ...several, ...row.network } as Network
@@ -124,6 +124,6 @@ for (const [title, row] of Object.entries(ROWS)) {
 
 test("the host's network names the address of a route, and does not reject if it has none", async t => {
   const { network } = createNodeRuntime()
-  t.is(await network.sourceAddress?.({ host: '127.0.0.1', port: 4_000 }), '127.0.0.1')
-  t.is(await network.sourceAddress?.({ host: '127.0.0.1', port: 0 }), undefined)
+  t.is(await network.sourceAddress({ host: '127.0.0.1', port: 4_000 }), '127.0.0.1')
+  t.is(await network.sourceAddress({ host: '127.0.0.1', port: 0 }), undefined)
 })

@@ -7,6 +7,7 @@ import { StaticService } from '../../../lib/channel/membership/static-service.js
 import type { ReceiverHandlers } from '../../../lib/channel/transport/types.js'
 import type { TransportPort } from '../../../lib/channel/transport-port.js'
 import type { Welcome } from '../../../lib/channel/wire/messages.js'
+import { plainClock } from '../../helpers/plain-runtime.js'
 
 const member = (id: string, port: number): Member => ({ id: id.repeat(32), name: id, host: '127.0.0.1', port })
 const [local, other] = [member('a', 1), member('b', 2)]
@@ -50,12 +51,12 @@ test('a member that was heard is heard no more once it has left', async t => {
   }
   const coordinator = new ChannelCoordinator(
     {
-      clock: { wall: () => 0, monotonic: () => 0, soon() {}, setTimer: () => ({ cancel() {} }) },
+      clock: plainClock({ wall: () => 0, monotonic: () => 0, soon() {}, setTimer: () => ({ cancel() {} }) }),
       random: { bytes: length => new Uint8Array(length), uint32: () => 0 },
       group: 'g',
       options: { frequency: 500, dropTime: 3_000, suspicionMs: 1, hungGraceMs: 1, forgetMemberAfterMs: 1_000 } as never,
       service: new StaticService(),
-      discovery: new ListedMembers({}, ['127.0.0.1:2']),
+      discovery: new ListedMembers({ lookup: async () => [], services: async () => [] }, ['127.0.0.1:2']),
       events: {
         needsAll: () => false,
         advertisements: () => [],

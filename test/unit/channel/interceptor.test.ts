@@ -14,6 +14,7 @@ import { throughput } from '../../../lib/channel/interceptors/throughput.js'
 import type { Member } from '../../../lib/channel/membership/member.js'
 import type { SuspicionVerdict, SuspicionWhy } from '../../../lib/channel/membership/member-table-types.js'
 import { decodeValue, encodeValue } from '../../../lib/channel/wire/value-codec.js'
+import { plainClock } from '../../helpers/plain-runtime.js'
 import { VirtualClock } from '../../helpers/virtual-clock.js'
 
 const member: Member = { id: 'm', name: 'm', host: 'h', port: 1 }
@@ -60,14 +61,14 @@ function context(given: Partial<InterceptorContext> = {}): InterceptorContext & 
     turn: () => {
       for (const run of waiting.splice(0)) run()
     },
-    clock: {
+    clock: plainClock({
       wall: () => 0,
       monotonic: () => made.nowMs,
       setTimer: () => ({ cancel() {} }),
       soon: (run: () => void) => {
         waiting.push(run)
       },
-    },
+    }),
     random: { bytes: (length: number) => new Uint8Array(length), uint32: () => 0 },
     local: member,
     echo() {},

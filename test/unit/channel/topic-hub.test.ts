@@ -1,6 +1,5 @@
 import test from 'ava'
 import { MessageTooLargeError } from '../../../lib/base/errors.js'
-import type { Clock } from '../../../lib/base/runtime/runtime.js'
 import {
   type ChainEnds,
   type ChannelMessage,
@@ -12,11 +11,12 @@ import { throughput } from '../../../lib/channel/interceptors/throughput.js'
 import type { Member } from '../../../lib/channel/membership/member.js'
 import type { Topic, TopicListener } from '../../../lib/channel/topic.js'
 import { TopicHub } from '../../../lib/channel/topic-hub.js'
+import { plainClock } from '../../helpers/plain-runtime.js'
 import { SMALL_GROUP } from '../../helpers/small-group.js'
 
 const member = (id: string): Member => ({ id: id.repeat(32), name: id, host: '127.0.0.1', port: 1 })
 const [local, other] = [member('a'), member('b')]
-const clock: Clock = { wall: () => 0, monotonic: () => 0, soon() {}, setTimer: () => ({ cancel() {} }) }
+const clock = plainClock({ wall: () => 0, monotonic: () => 0, soon() {}, setTimer: () => ({ cancel() {} }) })
 const PIECES = [Uint8Array.of(1, 2), Uint8Array.of(3), Uint8Array.of(4, 5)] as const
 
 function hub(

@@ -110,7 +110,7 @@ for (const [title, row] of Object.entries(ROWS)) {
       addresses: () => addresses.map(address => ({ address, family: 'IPv4', internal: false })),
       lookup: async name => RECORDS[name] ?? [],
       listen: async (endpoint, accept) =>
-        endpoint.host === OTHER ? { endpoint, close() {} } : await runtime.network.listen(endpoint, accept),
+        endpoint.host === OTHER ? { endpoint, unref() {}, close() {} } : await runtime.network.listen(endpoint, accept),
     }
     const { channel } = resolveClusterOptions(doctor, 'doctor')
     const { findings } = diagnose(await settled(sim, examine({ ...runtime, network }, channel), 30_000))

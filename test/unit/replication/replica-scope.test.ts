@@ -5,6 +5,7 @@ import type { Topic, TopicListener } from '../../../lib/channel/topic.js'
 import { frames } from '../../../lib/channel/wire/frame-space.js'
 import { encodeMessage } from '../../../lib/replication/messages/message-codec.js'
 import { ReplicaScope, type ScopeEnvironment, type ScopeListener } from '../../../lib/replication/replica-scope.js'
+import { plainClock } from '../../helpers/plain-runtime.js'
 import { SMALL_TOPIC } from '../../helpers/small-group.js'
 
 const other = { id: 'b'.repeat(32), name: 'b', host: '127.0.0.1', port: 2 }
@@ -24,7 +25,7 @@ function open(listener?: ScopeListener): Bench {
   let timer: (() => void) | undefined
   let now = 0
   const env: ScopeEnvironment = {
-    clock: {
+    clock: plainClock({
       wall: () => now,
       monotonic: () => now,
       soon: run => run(),
@@ -35,7 +36,7 @@ function open(listener?: ScopeListener): Bench {
         }
         return { cancel: () => {} }
       },
-    },
+    }),
     random: { bytes: length => new Uint8Array(length), uint32: () => 0 },
     isPartition: true,
     openTopic: given => {

@@ -6,6 +6,7 @@ import { decodeMessage, encodeMessage, encodePieces } from '../../../lib/replica
 import type { RecordKey } from '../../../lib/replication/model/record-key.js'
 import { PackedRecord } from '../../../lib/replication/records/packed-record.js'
 import { ReplicaScope } from '../../../lib/replication/replica-scope.js'
+import { plainClock } from '../../helpers/plain-runtime.js'
 import { SMALL_TOPIC } from '../../helpers/small-group.js'
 
 const joiner: Member = { id: 'b'.repeat(32), name: 'b', host: '127.0.0.1', port: 2 }
@@ -23,7 +24,7 @@ function answers(valueBytes: number, wholeBytes: number | undefined, payloadByte
   let now = 0
   let tick = (): void => {}
   const scope = new ReplicaScope({
-    clock: {
+    clock: plainClock({
       wall: () => now,
       monotonic: () => now,
       soon: run => run(),
@@ -34,7 +35,7 @@ function answers(valueBytes: number, wholeBytes: number | undefined, payloadByte
         }
         return { cancel: () => {} }
       },
-    },
+    }),
     random: { bytes: length => new Uint8Array(length), uint32: () => 0 },
     isPartition: true,
     openTopic: listener => {

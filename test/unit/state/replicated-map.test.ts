@@ -8,6 +8,7 @@ import { Entries } from '../../../lib/state/entries/entries.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { ReplicatedMap } from '../../../lib/state/replicated-map.js'
 import type { TableEnvironment } from '../../../lib/state/sync/shared-table.js'
+import { plainClock } from '../../helpers/plain-runtime.js'
 import { SMALL_TOPIC } from '../../helpers/small-group.js'
 
 /** Topics of one group in one process. Messages arrive at once, and the test moves the time. */
@@ -20,7 +21,7 @@ class Group {
   join(name: string): TableEnvironment {
     const id = (this.members.length + 1).toString(16).repeat(32)
     const member: Member = { id, name, host: '127.0.0.1', port: 1 }
-    const clock = {
+    const clock = plainClock({
       wall: () => this.now,
       monotonic: () => this.now,
       soon: (run: () => void) => run(),
@@ -33,7 +34,7 @@ class Group {
           },
         }
       },
-    }
+    })
     return {
       clock,
       random: { bytes: length => new Uint8Array(length).fill(Number.parseInt(id[0]!, 16)), uint32: () => 0 },

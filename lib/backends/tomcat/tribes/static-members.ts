@@ -39,8 +39,8 @@ interface Entry {
 
 /** The IP addresses of a listed member. */
 export async function endpointsOf({ host, port }: Endpoint, network: Network): Promise<Endpoint[]> {
-  const hosts = isAddress(host) ? [host] : await network.lookup?.(host).catch(() => [])
-  return (hosts ?? []).map(one => ({ host: normalized(one), port }))
+  const hosts = isAddress(host) ? [host] : await network.lookup(host).catch(() => [])
+  return hosts.map(one => ({ host: normalized(one), port }))
 }
 
 /** Membership by a list of addresses. */

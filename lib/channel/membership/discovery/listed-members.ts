@@ -33,10 +33,8 @@ export class ListedMembers implements Discovery {
   ) {
     this.#network = network
     const all = members.map(parseEndpoint)
-    // A network that looks up no names does so when it connects.
-    const isReady = ({ host }: Endpoint): boolean => network.lookup === undefined || isAddress(host)
-    this.#addresses = all.filter(isReady)
-    this.#names = [...all.filter(endpoint => !isReady(endpoint)), ...[dns].flat().map(parseName)]
+    this.#addresses = all.filter(({ host }) => isAddress(host))
+    this.#names = [...all.filter(({ host }) => !isAddress(host)), ...[dns].flat().map(parseName)]
     this.unanswered = new Set(this.#names.map(nameText))
   }
 
@@ -68,8 +66,8 @@ export class ListedMembers implements Discovery {
   }
 
   async #endpointsOf({ host, port }: Name): Promise<readonly Endpoint[]> {
-    if (port === undefined) return (await this.#network.services?.(host)) ?? []
-    const addresses = (await this.#network.lookup?.(host)) ?? [host]
+    if (port === undefined) return await this.#network.services(host)
+    const addresses = await this.#network.lookup(host)
     return addresses.map(address => ({ host: address, port }))
   }
 }

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { createNodeRuntime } from '../../../../lib/base/runtime/node-runtime.js'
-import { recentWallOf, type Stream, type StreamHandlers } from '../../../../lib/base/runtime/runtime.js'
+import type { Stream, StreamHandlers } from '../../../../lib/base/runtime/runtime.js'
 
 test('random bytes have the length asked for and are not repeated', t => {
   const { random } = createNodeRuntime()
@@ -34,13 +34,13 @@ test.serial(
       Date.now = now
     })
     clock.monotonic()
-    const before = recentWallOf(clock)
+    const before = clock.recentWall()
     t.true(Math.abs(before - now()) < 1_000)
     jumpMs = 3_600_000
-    for (let n = 0; n < 100; n++) recentWallOf(clock)
+    for (let n = 0; n < 100; n++) clock.recentWall()
     t.is(asked, 1)
     for (const until = clock.monotonic() + 1; clock.monotonic() < until; );
-    t.true(recentWallOf(clock) - before >= 3_599_000)
+    t.true(clock.recentWall() - before >= 3_599_000)
     t.is(asked, 2)
   },
 )

@@ -1,8 +1,8 @@
 import test from 'ava'
-import type { Clock } from '../../../../lib/base/runtime/runtime.js'
 import { BatchedRun, sendEarly } from '../../../../lib/channel/transport/batched-run.js'
+import { PlainClock } from '../../../helpers/plain-runtime.js'
 
-class Turns implements Clock {
+class Turns extends PlainClock {
   readonly soons: (() => void)[] = []
   readonly nexts: (() => void)[] = []
 
@@ -22,7 +22,7 @@ class Turns implements Clock {
     this.soons.push(run)
   }
 
-  next(run: () => void): void {
+  override next(run: () => void): void {
     this.nexts.push(run)
   }
 
@@ -97,20 +97,6 @@ test('what is asked for by the job itself is not lost', t => {
   clock.done()
   clock.endOfTurn()
   t.is(runs, 3)
-})
-
-test('a clock that knows turns only has it run at their end', t => {
-  const clock = new Turns()
-  let runs = 0
-  const prompt = new BatchedRun(
-    { wall: clock.wall, monotonic: clock.monotonic, setTimer: clock.setTimer, soon: run => clock.soon(run) },
-    () => runs++,
-  )
-  prompt.ask()
-  prompt.ask()
-  t.is(runs, 0)
-  clock.endOfTurn()
-  t.is(runs, 1)
 })
 
 test('while runs at the end of a turn are shared, none goes ahead of them', t => {

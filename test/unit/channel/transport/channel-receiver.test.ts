@@ -1,12 +1,13 @@
 import test from 'ava'
-import type { Clock, Network, Stream, StreamHandlers } from '../../../../lib/base/runtime/runtime.js'
+import type { Network, Stream, StreamHandlers } from '../../../../lib/base/runtime/runtime.js'
 import type { Member } from '../../../../lib/channel/membership/member.js'
 import { ChannelReceiver } from '../../../../lib/channel/transport/channel-receiver.js'
 import type { ReceiverHandlers } from '../../../../lib/channel/transport/types.js'
 import { encodeFrame } from '../../../../lib/channel/wire/codec.js'
 import type { ConnectionPurpose } from '../../../../lib/channel/wire/messages.js'
+import { plainClock } from '../../../helpers/plain-runtime.js'
 
-const clock: Clock = { wall: () => 0, monotonic: () => 0, setTimer: () => ({ cancel() {} }), soon: () => {} }
+const clock = plainClock({ wall: () => 0, monotonic: () => 0, setTimer: () => ({ cancel() {} }), soon: () => {} })
 const times = { incarnation: 0, clusterTime: 0, clockSettled: true }
 const [local, one, two] = ['a', 'b', 'c'].map((name, index) => ({
   id: `${index}`.repeat(32),
@@ -20,7 +21,7 @@ test('a second connection for one purpose is told, a first one for another purpo
   const network: Partial<Network> = {
     listen: async (endpoint, accepts) => {
       accept = accepts
-      return { endpoint, close() {} }
+      return { endpoint, unref() {}, close() {} }
     },
   }
   const repeated: string[] = []

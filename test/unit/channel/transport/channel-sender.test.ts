@@ -3,6 +3,7 @@ import type { Runtime } from '../../../../lib/base/runtime/runtime.js'
 import type { Member } from '../../../../lib/channel/membership/member.js'
 import { ChannelSender } from '../../../../lib/channel/transport/channel-sender.js'
 import { frames } from '../../../../lib/channel/wire/frame-space.js'
+import { VirtualClock } from '../../../helpers/virtual-clock.js'
 
 const options = { poolSize: 1, timeout: 3_000, queueBytes: 1_000_000, queueAgeMs: 2_000, maxFrameBytes: 1_000_000 }
 
@@ -25,7 +26,7 @@ test('while others are told of a message it is in hand, whatever they do', t => 
 })
 
 test('a list of members that is used again is served as they are by then', t => {
-  const clock = { wall: () => 0, monotonic: () => 0, soon() {}, setTimer: () => ({ cancel() {} }) }
+  const clock = new VirtualClock()
   const network = { connect: () => ({ bufferedBytes: 0, write: () => true, end() {}, destroy() {} }) }
   const times = { incarnation: 0, clusterTime: 0, clockSettled: false, protocolMin: 1, protocolMax: 1 }
   const hello = () => ({ kind: 'hello', member: one, group: 'g', purpose: 'control', ...times })

@@ -1,17 +1,18 @@
 import test from 'ava'
-import type { Clock, Stream } from '../../../../lib/base/runtime/runtime.js'
+import type { Stream } from '../../../../lib/base/runtime/runtime.js'
 import { Scheduler } from '../../../../lib/base/runtime/scheduler.js'
 import { Connection } from '../../../../lib/channel/transport/connection.js'
 import { encodeFrame } from '../../../../lib/channel/wire/codec.js'
 import { frames } from '../../../../lib/channel/wire/frame-space.js'
 import type { Frame } from '../../../../lib/channel/wire/messages.js'
+import { plainClock } from '../../../helpers/plain-runtime.js'
 
-const clock: Clock = {
+const clock = plainClock({
   wall: () => 0,
   monotonic: () => 0,
   setTimer: () => ({ cancel() {} }),
   soon: () => {},
-}
+})
 
 function message(text: string): Uint8Array {
   return encodeFrame({ kind: 'message', topic: 't', ack: 0, payload: Buffer.from(text) })
@@ -73,7 +74,7 @@ test('what a connection has written is held until the system has it, of which no
 
 test('while the turns are long, a bulk connection takes a whole response of a state transfer in one batch', t => {
   const piecesTaken = (isBulk: boolean, extraMs: number): number => {
-    const own = { ...clock }
+    const own = plainClock(clock)
     const scheduler = Scheduler.of(own)
     const connection = new Connection(own, 1_000, { frame() {}, closed() {} })
     if (isBulk) connection.carryBulk()

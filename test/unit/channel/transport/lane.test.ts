@@ -1,10 +1,11 @@
 import test from 'ava'
-import type { Clock, Endpoint, Network, Stream, StreamHandlers } from '../../../../lib/base/runtime/runtime.js'
+import type { Endpoint, Stream, StreamHandlers } from '../../../../lib/base/runtime/runtime.js'
 import { MemberQueue } from '../../../../lib/channel/transport/member-queue.js'
 import { decodeFrame, encodeFrame } from '../../../../lib/channel/wire/codec.js'
 import { FrameDecoder } from '../../../../lib/channel/wire/frame.js'
 import { type FrameChunk, frames } from '../../../../lib/channel/wire/frame-space.js'
 import type { Frame, Hello, Welcome } from '../../../../lib/channel/wire/messages.js'
+import { PlainClock } from '../../../helpers/plain-runtime.js'
 
 const member = { id: '11'.repeat(16), name: 'b', host: 'h', port: 1 }
 const local = { id: '22'.repeat(16), name: 'a', host: 'h', port: 2 }
@@ -29,7 +30,7 @@ const hello: Omit<Hello, 'purpose'> = {
 }
 
 /** Time that moves when told, and connections whose other end is the test. */
-class Stage implements Clock, Network {
+class Stage extends PlainClock {
   now = 0
   readonly soons: (() => void)[] = []
   readonly timers = new Set<{ at: number; run: () => void }>()
@@ -67,18 +68,6 @@ class Stage implements Clock, Network {
     this.endOfTurn()
   }
 
-  addresses(): [] {
-    return []
-  }
-
-  listen(): Promise<never> {
-    return Promise.reject(new Error('not here'))
-  }
-
-  bindDatagram(): Promise<never> {
-    return Promise.reject(new Error('not here'))
-  }
-
   connect(remote: Endpoint, _timeoutMs: number, handlers: StreamHandlers): Stream {
     const stream = new Remote(remote, handlers)
     this.dialled.push(stream)
@@ -109,6 +98,14 @@ class Remote implements Stream {
       if (frame !== undefined) this.frames.push(frame)
     }
     return this.room
+  }
+
+  writeAll(pieces: readonly Uint8Array[]): boolean {
+    return this.write(Buffer.concat(pieces))
+  }
+
+  reset(): void {
+    this.destroy()
   }
 
   say(frame: Frame): void {

@@ -28,7 +28,7 @@ function slowDial() {
   const member = { id: '1'.repeat(32), name: 'a', host: '127.0.0.1', port: 4_000 }
   const context: DialContext = {
     clock,
-    network: { connect } as Partial<Network> as Network,
+    network: { connect },
     maxFrameBytes: 1_000_000,
     dialTimeoutMs: 3_000,
     hello: purpose => ({ kind: 'hello', protocolMin: 1, protocolMax: 1, group: 'g', purpose, member, ...times }),

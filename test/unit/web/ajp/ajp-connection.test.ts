@@ -166,6 +166,12 @@ class RecordedStream implements Stream {
   destroy(): void {
     this.isOver = true
   }
+  writeAll(pieces: readonly Uint8Array[]): boolean {
+    return this.write(Buffer.concat(pieces))
+  }
+  reset(): void {
+    this.destroy()
+  }
   pause(): void {}
   resume(): void {}
 }

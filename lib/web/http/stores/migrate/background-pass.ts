@@ -118,9 +118,9 @@ export class BackgroundPass {
   /** Takes at least `leastMs`, and after the first pass so long that the work has used only its share of the CPU. */
   async #paced<T>(leastMs: number, cpuMaxMs: number, work: () => Promise<T>): Promise<T> {
     const { clock } = this.#deps
-    const [startMs, cpuBeforeMs] = [clock.monotonic(), clock.cpuMs?.() ?? 0]
+    const [startMs, cpuBeforeMs] = [clock.monotonic(), clock.cpuMs()]
     const result = await work()
-    const cpuMs = this.last === undefined ? 0 : Math.min(cpuMaxMs, (clock.cpuMs?.() ?? 0) - cpuBeforeMs)
+    const cpuMs = this.last === undefined ? 0 : Math.min(cpuMaxMs, clock.cpuMs() - cpuBeforeMs)
     await pause(clock, Math.max(0, Math.max(leastMs, cpuMs / CPU_SHARE) - (clock.monotonic() - startMs)))
     return result
   }
