@@ -24,7 +24,7 @@ function saved(t: ExecutionContext, save: (text: string) => string | Uint8Array 
 
 for (const [form, save] of Object.entries({
   ...SAVED_FORMS,
-  'a byte order mark and a comment in Latin-1': text => Buffer.from(`\xef\xbb\xbf# café\n${text}`, 'latin1'),
+  'a byte order mark and a comment in Latin-1': (text: string) => Buffer.from(`\xef\xbb\xbf# café\n${text}`, 'latin1'),
   'escaped line ends': (text: string) => text.replaceAll('\n', '\\n'),
 })) {
   test(`PEM files with ${form}`, t => t.deepEqual(readCertificates(saved(t, save)).pem, readCertificates(GOOD).pem))
