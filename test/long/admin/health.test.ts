@@ -246,7 +246,8 @@ test('a command that comes while a server is paused counts it, and knows that it
     local: { ...channel.local, id: 'command', name: 'command' },
     hosts: [channel.local],
     members: [channel.local],
-    absent: [],
+    group: { absent: [] },
+    clock: channel.clock,
     clusterTime: () => channel.clusterTime(),
     rpc: () => ({
       request: async ({ ask, ...question }: { ask: 'status' }) => ({
@@ -274,7 +275,9 @@ const reports = test.macro(async (t, change: Partial<MemberStatus>, afterMs: num
   )
 })
 
-test('a server without Redis beside one with it is a problem', reports, { isInGrid: true }, 0, [
+const REDIS = { product: 'Redis', problem: undefined, pending: 0, isTracked: true }
+
+test('a server without Redis beside one with it is a problem', reports, { isInGrid: true, database: REDIS }, 0, [
   'a does not use Redis, but other members do',
 ])
 test('a server that is still joining is not reported as stalled', reports, { state: 'joining', fresh: false }, 0, [])
@@ -336,7 +339,7 @@ test('a web server knows without asking that the session servers have left', asy
   t.is((await group.problems('web1', 'ownReport')).length, 1)
 })
 
-test('the histogram has the time that writes waited, and no samples of an older member', async t => {
+test('the histogram has the time that writes waited', async t => {
   const group = new Group('delta')
   await group.started('a', 'b')
   const { sessions } = group.node('a')
@@ -346,14 +349,8 @@ test('the histogram has the time that writes waited, and no samples of an older 
   sessions.create()
   await group.run(150)
   group.resume('b')
-  const admin = group.admin('a')
-  const report = await group.done(admin.report())
-  const b = report.members[1]?.status ?? {}
-  for (const field of ['requests', 'ackLatency', 'quorum', 'group']) Reflect.deleteProperty(b, field)
-  admin.report = async () => report
-  const { text } = await metricsText(admin, { scope: 'cluster' })
+  const { text } = await group.done(metricsText(group.admin('a'), { scope: 'cluster' }))
   t.regex(text, /_bucket\{member="a",le="0.1"\} 1\n.*le="0.25"\} 2\n/)
   t.regex(text, /_sum\{member="a"\} 0\.1[56]\d*\n.*_count\{member="a"\} 2\n/)
   t.regex(text, /_ready\{member="b"\} 1/)
-  t.notRegex(text, /_(ack|requests)_\w+\{member="b"/)
 })

@@ -125,7 +125,7 @@ for (const kind of ['map', 'Keyv', 'counters'] as const) {
   })
 }
 
-test('a list that is cut or empty says so on stderr, and an input that is cut deletes nothing', async t => {
+test('a list that is cut or empty says so on stderr, and an input is read as editors save it', async t => {
   const site = new Site(cluster => cluster.map('cache'))
   const [map] = await site.begin(['a'])
   for (let n = 0; n < 120; n++) map.set(`product:${n}`, n)
@@ -134,13 +134,14 @@ test('a list that is cut or empty says so on stderr, and an input that is cut de
   const none = { code: 1, out: '', err: "No key of cache matches 'user:*'" }
   t.deepEqual(await site.cli('keys', 'cache', '--match', 'user:*', '--list'), none)
   t.deepEqual(await piped(site, '', 'cache'), { code: 0, out: 'Deleted 0 keys of cache', err: 'The input has no keys' })
-  t.like(await piped(site, 'product:7\nproduct:1', 'cache'), { code: 2 })
   t.like(await piped(site, 'product:7\n', 'cache', 'product:8'), { code: 2 })
   t.is(map.size, 120)
   t.like(await piped(site, '\ufeffproduct:7\r\n\r\nproduct:7\r\ngone\r\n', 'cache'), {
     code: 1,
     out: 'Deleted 1 key of cache',
   })
+  t.like(await piped(site, 'product:8\rproduct:1', 'cache'), { code: 0, out: 'Deleted 2 keys of cache' })
+  t.deepEqual([map.size, map.has('product:1'), map.has('product:10')], [117, false, true])
 })
 
 const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le')

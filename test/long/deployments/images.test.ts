@@ -152,7 +152,7 @@ test('an image fills every table that records fill', async t => {
   t.true([...copied.values()].filter(size => size > 10).length > 20, 'the search finds private tables')
   // The timer wheel has slots by idle times. And a donor also tells of the replaced ids that no record names.
   const isRight = ([path, size]: [string, number]): boolean =>
-    /#wheel|#table\.#entries/.test(path) ? loaded.get(path)! >= 0.8 * size : (loaded.get(path) ?? 0) === size
+    /#wheel|\btable\.#entries/.test(path) ? loaded.get(path)! >= 0.8 * size : (loaded.get(path) ?? 0) === size
   t.deepEqual(
     [...copied].filter(entry => !isRight(entry)),
     [],

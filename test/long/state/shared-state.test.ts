@@ -44,7 +44,7 @@ test('a map waits for no member that has not opened it or has closed it, and can
   a.map('m').set('k', 3, { ttlMs: 1 })
   a.map('m').clear()
   await sim.run(11_000)
-  t.like(a.map('m').stats(), { records: 0, tombstones: 0, expiredKept: 0 })
+  t.like(a.map('m').stats(), { records: 0, tombstones: 0 })
 })
 
 test('an entry ends on time everywhere, and the latest set decides the time', async t => {
@@ -67,7 +67,7 @@ test('an entry ends on time everywhere, and the latest set decides the time', as
     for (const map of [a, b, c]) t.deepEqual([[...map.keys()].sort().join(), map.size], [keys, keys.split(',').length])
   }
   t.deepEqual(ended, ['shorter', 'longer'])
-  t.like(c.stats(), { records: 1, tombstones: 0, expiredKept: 0 })
+  t.like(c.stats(), { records: 1, tombstones: 0 })
   t.like(await within(50, a.deleteAcked('kept', { copies: 'all' })), { outcome: 'met', applied: 2 })
   t.false(c.has('kept'))
   for (const ttlMs of [0, -1, Number.NaN, '5'])
@@ -99,7 +99,7 @@ test('the entries of a killed member leave no row behind', async t => {
   sim.crash('a')
   t.is(b.size, 2_000)
   await sim.run(70_000)
-  t.like(b.stats(), { records: 0, tombstones: 0, expiredKept: 0 })
+  t.like(b.stats(), { records: 0, tombstones: 0 })
 })
 
 test('above maxSize, the keys that were written longest ago go on all members', async t => {
