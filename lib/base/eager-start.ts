@@ -7,6 +7,8 @@ import { Warnings } from './warnings.js'
 export class EagerStart<T, Host extends object> {
   /** Undefined until the cluster has started. */
   now: T | undefined
+  /** Why the last start has failed. */
+  error: unknown
   readonly #get: () => Promise<T>
   readonly #effect: string
   readonly #warnings = new Warnings()
@@ -45,6 +47,7 @@ export class EagerStart<T, Host extends object> {
 
   #start(): Promise<T> {
     return this.#get().catch((error: unknown) => {
+      this.error = error
       const reason = error instanceof Error ? error.message : String(error)
       this.#warnings.emit('TRIBELINE_START_FAILED', `${this.#effect}, because the start failed: ${reason}`, reason)
       throw error

@@ -3,17 +3,18 @@ import { InvalidOptionError } from './errors.js'
 /** An InvalidOptionError for an argument. `remedy` is a sentence. */
 export function invalidArgument(name: string, expected: string, got: unknown, remedy?: string): InvalidOptionError {
   const text = new InvalidOptionError(name, expected, got).message.replace('Option', 'Argument')
-  return reworded(name, remedy === undefined ? text : `${text}. ${remedy}`)
+  return optionError(name, remedy === undefined ? text : `${text}. ${remedy}`)
 }
 
 /** An InvalidOptionError for an option that belongs into another block. */
 export function misplacedOption(name: string, block: string): InvalidOptionError {
-  return reworded(name, `Unknown option ${name}; did you mean ${block}.${name}?`)
+  return optionError(name, `Unknown option ${name}; did you mean ${block}.${name}?`)
 }
 
-function reworded(option: string, message: string): InvalidOptionError {
+/** An InvalidOptionError with a message of its own. */
+export function optionError(option: string, message: string): InvalidOptionError {
   const error = Object.assign(new InvalidOptionError(option, '', undefined), { message })
   // The stack repeats the message.
-  Error.captureStackTrace(error, reworded)
+  Error.captureStackTrace(error, optionError)
   return error
 }

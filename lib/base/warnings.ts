@@ -25,7 +25,6 @@ export const WARNINGS = {
   /** The cause is that the files or their flaw have changed. */
   TRIBELINE_CERTIFICATE: {},
   TRIBELINE_CLEANUP_FAILED: {},
-  TRIBELINE_CLEAR_TEXT: { subjects: 1, isPerProcess: true },
   TRIBELINE_DATA_LOST: { subjects: 10, everyMs: 60_000 },
   /** The cause is that the disk has a new problem. */
   TRIBELINE_DISK: {},
@@ -59,7 +58,6 @@ export const WARNINGS = {
   /** For each error code. */
   TRIBELINE_MULTICAST: { subjects: 4 },
   TRIBELINE_NEARLY_FULL: { afterQuietMs: 3_600_000 },
-  TRIBELINE_NO_ADDRESSES: {},
   TRIBELINE_NO_NETWORK: {},
   TRIBELINE_NO_QUORUM: { afterQuietMs: 60_000 },
   TRIBELINE_NOT_DEPLOYED: {},
@@ -74,8 +72,6 @@ export const WARNINGS = {
   /** For each kind of failure, until PostgreSQL is available again. */
   TRIBELINE_POSTGRES: { subjects: 20 },
   TRIBELINE_NO_PRINCIPALS: { subjects: 1, isPerProcess: true },
-  TRIBELINE_INHERITED_ATTRIBUTES: { subjects: 1, isPerProcess: true },
-  TRIBELINE_INVALID_KEEP: { subjects: 10, isPerProcess: true },
   TRIBELINE_PRINCIPAL_DROPPED: { subjects: 1, isPerProcess: true },
   TRIBELINE_QUORUM: { subjects: 1 },
   TRIBELINE_REBALANCE_STOPPED: {},
@@ -93,7 +89,7 @@ export const WARNINGS = {
   TRIBELINE_STALE_SESSION: { everyMs: 60_000, isPerProcess: true },
   TRIBELINE_STANDALONE: { subjects: 1, isPerProcess: true },
   /** For each reason. */
-  TRIBELINE_START_FAILED: { subjects: 10 },
+  TRIBELINE_START_FAILED: { subjects: 10, isPerProcess: true },
   TRIBELINE_TEST_RUNNER: { subjects: 1, isPerProcess: true },
   TRIBELINE_TOMCAT_ALONE: { everyMs: 600_000 },
   TRIBELINE_TOMCAT_CLASS_CHANGED: { subjects: 100, isPerProcess: true },

@@ -78,8 +78,8 @@ export function clusterOptionsOf(flags: Flags, values: Values<typeof GROUP_FLAGS
     set('membership.address', host)
     if (port !== undefined) set('membership.port', port)
   }
-  const hasAddresses = member !== undefined || dns !== undefined
-  if (hasAddresses && multicast === undefined && bind === undefined) set('membership.service', 'static')
+  if ((multicast ?? bind) !== undefined) set('membership.service', 'multicast')
+  else if ((member ?? dns) !== undefined) set('membership.service', 'static')
   const secrets = commandSecrets(values['secret-file'], terminal)
   if (secrets !== undefined) set('secret', secrets)
   return options

@@ -10,6 +10,7 @@ import type { Cluster } from '../cluster/cluster.js'
 import type { ClusterOptions } from '../cluster/cluster-options.js'
 import { createSessionServer } from '../cluster/create.js'
 import type { DrainReport } from '../cluster/drain.js'
+import { choicesText, missingChoices } from '../cluster/required-choices.js'
 import type { SessionsOptions } from '../cluster/sessions-options.js'
 import { readyHandler } from '../web/http/service/readiness.js'
 import { wholeNumberOf } from './arguments.js'
@@ -77,6 +78,7 @@ const DISK_FLAGS = {
     about:
       'Also keeps the sessions in this folder, so that they outlive the end of all servers. Needs the package classic-level',
   },
+  'no-disk': { about: 'Keeps the sessions only in memory. With NODE_ENV=production, this or --disk is required' },
   memory: {
     value: 'MEGABYTES',
     about: 'With --disk: sessions beyond this are on disk alone until somebody uses them. Default: no limit',
@@ -90,6 +92,7 @@ const FLAGS = {
     sets: 'name',
   },
   ...GROUP_FLAGS,
+  'no-secret': { about: 'Runs without a secret, so anybody who reaches the port can join and read all sessions' },
   ...RECEIVER_FLAGS,
   ...PLACEMENT_FLAGS,
   ...LIMIT_FLAGS,
@@ -104,6 +107,12 @@ const FLAGS = {
       'How long to wait at the end until the others have all sessions. Default: 8, and up to 600 while they are fetching',
   },
 } as const
+
+const CHOICE_FLAGS = {
+  secret: ['--secret-file FILE, or the variable CLUSTER_SECRET', '--address 127.0.0.1', '--no-secret'],
+  membership: ['--dns shop:4000', '--member 10.0.0.1:4000,10.0.0.2:4000', '--multicast 228.0.0.4:45564'],
+  persist: ['--disk FOLDER', '--no-disk'],
+}
 
 const HOST_LENGTH_MAX = 55
 /** A server joins in a few seconds, also if it gets many sessions. */
@@ -125,7 +134,7 @@ export const server: Command = {
     [ExitCode.done]: 'stopped as asked; no session is lost',
     [ExitCode.failed]: 'could not start, or some sessions were neither on another member nor on disk at the end',
   },
-  example: '--group shop --secret-file /etc/tribeline/secret --dns shop:4000',
+  example: '--group shop --secret-file /etc/tribeline/secret --dns shop:4000 --disk /var/lib/tribeline',
   run: runServer,
 }
 
@@ -138,9 +147,13 @@ async function runServer(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
   const given = clusterOptionsOf(FLAGS, values, terminal)
   const options: ClusterOptions = {
     ...(given.receiver?.port === 0 ? {} : { name: nameOn(call.runtime.network.hostName) }),
+    ...(values['no-secret'] === true && { secret: false }),
+    ...(values['no-disk'] === true && { persist: false }),
     ...given,
     sessions: { ...given.sessions, ...(await storageOf(values)), manager: 'backup' },
   }
+  const missing = missingChoices(options)
+  if (missing.length > 0) throw new UsageError(choicesText(missing, CHOICE_FLAGS))
   terminal.print(`Joining the group ${options.group ?? 'tribeline'}`)
   const stopped = aborted(stop)
   const joined = explained(FLAGS, () => createSessionServer(options))

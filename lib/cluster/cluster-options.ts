@@ -15,7 +15,6 @@ import {
   wholeNumber,
 } from '../base/options.js'
 import type { Runtime } from '../base/runtime/runtime.js'
-import { warn } from '../base/warnings.js'
 import type { ChannelOptions, MembershipOptions, ReceiverOptions, SenderOptions } from '../channel/channel-options.js'
 import { MESSAGE_BYTES_MAX } from '../channel/fragments.js'
 import type { Interceptor } from '../channel/interceptor.js'
@@ -114,11 +113,14 @@ export interface ClusterOptions extends SecurityOptions {
   readonly mode?: 'member' | 'client' | 'standalone' | undefined
   /**
    * A folder in which the sessions survive a crash or restart of all members. The processes of a host share it, and each host has its
-   * own. Needs the package classic-level. Clients ignore it. Undefined or empty, the default: the sessions are only in memory.
-   * An object also sets intervals and limits. With `NODE_ENV=production`, an option that is present but names no folder causes a warning.
+   * own. Needs the package classic-level. Clients ignore it. An object also sets intervals and limits. `false`: the sessions are only
+   * in memory. That is the default, but with `NODE_ENV=production` a member that stores sessions must choose.
    */
-  readonly persist?: string | PersistOptions | undefined
-  /** How members find each other, and how they notice that one has died. Default: multicast, as in Tomcat. */
+  readonly persist?: string | false | PersistOptions | undefined
+  /**
+   * How members find each other, and how they notice that one has died. Default: multicast, as in Tomcat. With `NODE_ENV=production`,
+   * set `dns`, `members` or `service`, unless the sessions are in a database.
+   */
   readonly membership?: FromEnvironment<MembershipOptions, 'port' | 'members'>
   /** Where this member listens for the others. Default: the address that discovery leads to, or the first, and a free port from 4000 on. */
   readonly receiver?: FromEnvironment<ReceiverOptions, 'port'>
@@ -261,8 +263,6 @@ export function resolveClusterOptions(
     const expected = `at least twice membership.frequency (${membership.frequency})`
     throw new InvalidOptionError('membership.dropTime', expected, membership.dropTime)
   }
-  if (mode !== 'standalone' && membership.members.length + membership.dns.length === 0)
-    warnOfNoAddresses((options.membership ?? {}) as Partial<MembershipOptions>)
   checkInterceptors(interceptors)
   const codec = given === 'json' ? JSON_CODEC : given
   if (codec !== undefined && (typeof codec?.encode !== 'function' || typeof codec.decode !== 'function')) {
@@ -296,19 +296,6 @@ export function resolveClusterOptions(
     ...(requestQueue !== undefined && resolve({ requestQueue: flag(true) }, { requestQueue })),
     codec,
   }
-}
-
-/** A variable that is not set would leave each server alone, and each would look healthy. `members: []` says that this is meant. */
-function warnOfNoAddresses(given: Partial<MembershipOptions>): void {
-  const named = (['dns', 'members'] as const).filter(name => name in given)
-  const unset = named.filter(name => !Array.isArray(given[name]) || given[name].length > 0)
-  const isStatic = given.service === 'static'
-  if (unset.length === 0 && (named.length > 0 || !isStatic)) return
-  warn(
-    'TRIBELINE_NO_ADDRESSES',
-    `The option membership.${unset[0] ?? 'dns or membership.members'} is not set, so this member ` +
-      `${isStatic ? 'looks for no others' : 'can find others by multicast only'}. If that is meant, give an empty list.`,
-  )
 }
 
 /** PM2 numbers its processes. Otherwise the number follows from the port, when the member listens. */

@@ -8,6 +8,7 @@ import { held } from '../base/runtime/time-limit.js'
 import { Channel } from '../channel/channel.js'
 import type { MembershipOptions } from '../channel/channel-options.js'
 import type { Member } from '../channel/membership/member.js'
+import { refuseUnexpanded } from '../channel/security/secrets.js'
 import { Cluster } from './cluster.js'
 import { ClusterLog } from './cluster-log.js'
 import {
@@ -18,6 +19,7 @@ import {
 } from './cluster-options.js'
 import { modeOf, optionsFor, runtimeFor, warnOfMode } from './modes.js'
 import { warnOfFolder } from './persist-warnings.js'
+import { choicesError, missingChoices } from './required-choices.js'
 import { activeListeners } from './signal-conflicts.js'
 import { EXIT_CODES } from './stop-signals.js'
 
@@ -40,6 +42,7 @@ interface Parts {
  * it starts alone after `replication.joinTimeoutMs`, or after `replication.discoveryTimeoutMs` while a DNS lookup or a peer
  * has not responded.
  *
+ * @throws {InvalidOptionError} if `secret` is missing, or `membership` or `persist` with `NODE_ENV=production`
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed, or if `sessions.partitions`,
  *   `backupCopies` or `backupChoice` differs from the other members
  * @throws {ListenError} if no port in the range is free, or if the address or multicast interface does not belong to
@@ -69,7 +72,6 @@ export function createCommandChannel(options: ClusterOptions): Channel {
 
 async function join(options: ClusterOptions, role: Role): Promise<Cluster> {
   const parts = channelOf(options, role)
-  if ('persist' in options) warnOfFolder(parts.resolved)
   if (options.runtime !== undefined) return await start(parts)
   const isClient = parts.resolved.mode === 'client'
   const unwatchJoin = watchExit(() => (isClient ? 'before it has joined, so the servers get nothing of it' : undefined))
@@ -105,6 +107,7 @@ async function withFolder(
   options: ResolvedClusterOptions,
   runtime: Runtime,
 ): Promise<ResolvedClusterOptions> {
+  warnOfFolder(path)
   try {
     const { persistStorage } = await import('../backends/embedded/disk/persist-storage.js')
     return { ...options, storage: await persistStorage({ ...options.persistLimits, path }, options.channel, runtime) }
@@ -124,7 +127,8 @@ function leaveBeforeExit(cluster: Cluster): void {
 /**
  * Creates a channel without sessions, for applications that only need members and messages. Call its `start()` to join.
  *
- * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
+ * @throws {InvalidOptionError} for an unknown name or a value that is not allowed, without a `secret`, and without `membership`
+ *   if `NODE_ENV` is `production`
  *
  * @example
  * ```ts
@@ -143,6 +147,12 @@ export function createChannel(options: Omit<ClusterOptions, 'sessions' | 'replic
   return channel
 }
 
+function refuseUnsafe(options: ClusterOptions, { isGuest }: Role): void {
+  const missing = missingChoices(options, isGuest)
+  if (missing.length > 0) throw choicesError(missing, options)
+  refuseUnexpanded(options.secret)
+}
+
 function channelOf(options: ClusterOptions, role: Role): Parts {
   checkClusterOptions(options)
   const mode = modeOf(options)
@@ -152,6 +162,8 @@ function channelOf(options: ClusterOptions, role: Role): Parts {
   const log = Log.open(options.logger, runtime.clock)
   const stopped = (): void => log?.end()
   try {
+    // Commands only visit a group, and must reach it however it is set up.
+    if (role.isCommand !== true) refuseUnsafe({ ...options, mode }, role)
     const ofServer = resolveClusterOptions({ ...options, mode }, `node-${suffix}`, runtime.network.hostName)
     const resolved = { ...optionsFor(mode, ofServer, suffix), log }
     const isHost = role.isGuest !== true && resolved.channel.isGuest !== true

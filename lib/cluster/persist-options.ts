@@ -6,7 +6,7 @@ import type { SessionsOptions } from './sessions-options.js'
 /** The option `persist` as an object. The intervals and limits are those of `diskStorage`. Give all processes of a host the same ones. */
 export interface PersistOptions
   extends Pick<DiskStorageOptions, 'syncMs' | 'awaitMembersMs' | 'startupClearAfterMs' | 'removeAfterMs' | 'maxBytes'> {
-  /** The folder, which the processes of a host share. Undefined or empty: the sessions are only in memory. */
+  /** The folder, which the processes of a host share. Undefined or empty: as without the option `persist`. */
   readonly path: string | undefined
 }
 
@@ -22,16 +22,17 @@ const OWN_FOLDERS = 'give each member its own folder with sessions.storage inste
 
 /** Checks `persist`, and returns its folder and its other options. Undefined: it names no folder. Throws an InvalidOptionError. */
 export function resolvePersist(
-  persist: string | PersistOptions | undefined,
+  persist: string | false | PersistOptions | undefined,
   sessions: SessionsOptions | undefined,
   isStandalone: boolean,
 ): { persist: string; persistLimits: Omit<PersistOptions, 'path'> } | undefined {
+  if (persist === false) return undefined
   const refuse = (expected: string): never => {
     throw new InvalidOptionError('persist', expected, persist)
   }
   const given = persist === undefined || typeof persist === 'string' ? { path: persist } : persist
   // A URL or a promise would pass as an object without a path.
-  if (Object.prototype.toString.call(given) !== '[object Object]') refuse('the name of a folder, or { path, … }')
+  if (Object.prototype.toString.call(given) !== '[object Object]') refuse('the name of a folder, { path, … } or false')
   const name = PASSIVATION.find(one => one in given)
   if (name !== undefined) {
     const expected = `left out, because only the process with the folder's lock could passivate sessions: ${OWN_FOLDERS}`

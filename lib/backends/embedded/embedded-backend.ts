@@ -185,6 +185,11 @@ export class EmbeddedBackend implements SessionBackend {
     return isOwner && !this.#start.isInDoubt ? 'absent' : 'unavailable'
   }
 
+  isCached(key: RecordKey): boolean {
+    const store = this.topology.storeOf(key)
+    return store !== undefined && store.ownership(key) === undefined
+  }
+
   placedId(id: string, key: RecordKey | undefined): string {
     return this.topology.storeOf(key)?.placedId(id, key) ?? id
   }

@@ -63,12 +63,28 @@ export function withTrimmed(secrets: readonly string[]): string[] {
   return [...new Set([...secrets, ...secrets.map(one => one.trim()).filter(one => one.length >= SECRET_LENGTH_MIN)])]
 }
 
-/** Warns of shell syntax that no shell has read. Such a secret keeps working, so that a running group can rotate it. */
+/** Throws an InvalidOptionError if the option has only shell syntax that no shell has read. Beside a real secret, that is a rotation. */
+export function refuseUnexpanded(option: unknown, name = 'secret'): void {
+  const secrets = [option].flat()
+  if (secrets.length === 0 || !secrets.every(isUnexpanded)) return
+  const remedy =
+    'Run "openssl rand -base64 32" in a shell. If servers are running, list its output after the present text, and rotate'
+  throw new InvalidOptionError(name, `random. ${remedy}`, 'an unexpanded shell command or variable')
+}
+
+function isUnexpanded(secret: unknown): boolean {
+  if (secret instanceof Uint8Array) return isUnexpanded(fileText(secret))
+  // `tribeline server` also passes the whole text of its file.
+  const lines =
+    typeof secret === 'string' ? secret.split('\n').flatMap(line => line.replace(COMMENT, '').trim() || []) : []
+  return lines.length > 0 && lines.every(line => UNEXPANDED.test(line))
+}
+
+/** Warns of shell syntax that no shell has read, until a rotation has removed it. */
 export function warnOfShellSyntax(secrets: readonly string[]): void {
-  const trimmed = secrets.map(one => one.trim())
-  const mistake = trimmed.some(one => UNEXPANDED.test(one))
+  const mistake = secrets.some(isUnexpanded)
     ? 'is an unexpanded shell command or variable, so anybody can guess it'
-    : QUOTED.test(trimmed.join()) &&
+    : QUOTED.test(secrets.map(one => one.trim()).join()) &&
       'has literal quotes, as Docker keeps them from an env file, and they count as part of it'
   if (mistake === false) return
   const remedy =

@@ -5,7 +5,7 @@ import { GroupKeys } from './group-keys.js'
 import { readSecrets, SECRET_LENGTH_MIN, SET_SECRET, warnOfShellSyntax, withTrimmed } from './secrets.js'
 import type { GroupSecurity } from './secure-network.js'
 
-/** How the members of a group protect their traffic. Without `secret` and `tls`, everything is sent in clear text. */
+/** How the members of a group protect their traffic. One of `secret` and `tls` is required, unless `receiver.address` is a loopback address. */
 export interface SecurityOptions {
   /**
    * Text that all members of the group share, at least 16 characters: `openssl rand -base64 32` makes one. Connections and
@@ -16,8 +16,10 @@ export interface SecurityOptions {
    *
    * To change it, restart the members one by one with `[old, new]`, then with `[new, old]`, then with `[new]`: the first
    * encrypts, and all are accepted. Bytes are read as a file of secrets.
+   *
+   * `false`: everything is sent in clear text, and anybody who reaches a member's port can join.
    */
-  readonly secret?: string | readonly string[] | Uint8Array | undefined
+  readonly secret?: string | readonly string[] | Uint8Array | false | undefined
   /**
    * Certificates for the connections instead of the secret: `key`, `cert` and `ca`, each a file name or PEM text. Everybody
    * with a certificate of this authority can become a member. Renewed files are used without a restart.
@@ -40,7 +42,7 @@ const TLS_NAMES = ['key', 'cert', 'ca'] as const
 export function resolveSecurity(options: SecurityOptions, group: string): GroupSecurity | undefined {
   const { tls, plain = 'refuse' } = options
   if (plain !== 'refuse' && plain !== 'accept') throw new InvalidOptionError('plain', "'refuse' or 'accept'", plain)
-  const secrets = 'secret' in options ? secretsOf(options.secret) : []
+  const secrets = 'secret' in options && options.secret !== false ? secretsOf(options.secret) : []
   warnOfShellSyntax(secrets)
   if (tls !== undefined) checkCertificates(tls)
   const isProtected = secrets.length > 0 || tls !== undefined

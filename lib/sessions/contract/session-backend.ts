@@ -69,6 +69,8 @@ export interface SessionBackend {
   hasQueued?(id: string): boolean
   /** Whether a record has been unused for too long. Undefined: its idle limit decides. `isPeek`: its load was no access. */
   hasExpired?(key: RecordKey, isPeek?: boolean): boolean | undefined
+  /** Whether this member has a record only in a cache of partitions, which does not learn of accesses on other members. */
+  isCached?(key: RecordKey): boolean
   /** Changes a random id so that it leads to the right owners. `key`: the record that gets it, if it is stored. */
   placedId(id: string, key: RecordKey | undefined): string
   /** From now on this member learns when the record ends, wherever it is stored. */

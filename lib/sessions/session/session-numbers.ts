@@ -1,6 +1,8 @@
 import { Buffer } from 'node:buffer'
 import { InvalidOptionError, InvalidStateError } from '../../base/errors.js'
 import { decodeNumber } from '../../channel/wire/text.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
+import { MAX_INACTIVE, type RecordStore } from '../../replication/model/record-store.js'
 
 /** Reserved attribute: when the session ends even if it is used, in milliseconds of the group's clock. */
 export const ENDS_AT = '\u0000endsAt'
@@ -32,6 +34,11 @@ export function readNumber(bytes: Uint8Array | undefined): number | undefined {
 export function isOverdue(idleMs: number, intervalSeconds: number): boolean {
   const intervalMs = intervalSeconds * 1000
   return intervalMs > 0 && idleMs >= intervalMs + Math.min(60_000, intervalMs / 20)
+}
+
+/** Whether a record was unused for too long, as far as this store knows. `ageMs`: asks for the moment so long ago. */
+export function hasTimedOut(store: Pick<RecordStore, 'idleMs' | 'attribute'>, key: RecordKey, ageMs = 0): boolean {
+  return isOverdue((store.idleMs(key) ?? 0) - ageMs, readNumber(store.attribute(key, MAX_INACTIVE)) ?? 0)
 }
 
 /**

@@ -2,6 +2,7 @@ import type { Member, MemberId } from '../../../channel/membership/member.js'
 import type { RpcChannel } from '../../../channel/rpc/rpc-channel.js'
 import { creationDot, type RecordKey } from '../../../replication/model/record-key.js'
 import type { RecordChange } from '../../../replication/model/record-store.js'
+import { hasTimedOut } from '../../../sessions/session/session-numbers.js'
 import { partitionOfKey } from './opening-id.js'
 import type { Partitions } from './partitions.js'
 import { type Invalidation, RecentInvalidations } from './recent-invalidations.js'
@@ -131,7 +132,8 @@ export class ClientAccesses {
       const copy = copies.get(partitionOfKey(key))
       if (copy?.serves !== true) unknown.push(key)
       else if (copy.replica.has(key)) {
-        if (atMs !== undefined) copy.replica.touch(key, this.#deps.partitions.ageMs(atMs))
+        const ageMs = atMs === undefined ? undefined : this.#deps.partitions.ageMs(atMs)
+        if (ageMs !== undefined && !hasTimedOut(copy.replica, key, ageMs)) copy.replica.touch(key, ageMs)
       } else if (copy.covers([creationDot(key)])) ended.push([key, this.#invalidations.of(key)])
     }
     for (const [key, atMs] of used) peek(key, atMs)

@@ -6,9 +6,8 @@ import type { RpcChannel } from '../../../channel/rpc/rpc-channel.js'
 import { decodeMessage, encodeMessage } from '../../../replication/messages/message-codec.js'
 import type { RecordSnapshot } from '../../../replication/model/delta.js'
 import { creationDot, type RecordKey } from '../../../replication/model/record-key.js'
-import { MAX_INACTIVE } from '../../../replication/model/record-store.js'
 import { type Dot, dotText } from '../../../replication/model/stamp.js'
-import { isOverdue, readNumber } from '../../../sessions/session/session-numbers.js'
+import { hasTimedOut } from '../../../sessions/session/session-numbers.js'
 import { LargeRecords, type Offer } from './large-records.js'
 import { isOpeningOf } from './opening-id.js'
 import type { Partitions } from './partitions.js'
@@ -141,11 +140,7 @@ export class Loader {
     if (record !== undefined) {
       const { replica } = copy
       // The client is shown no session then, so it must not come back.
-      const isExpired = isOverdue(
-        replica.idleMs(record.key) ?? 0,
-        readNumber(replica.attribute(record.key, MAX_INACTIVE)) ?? 0,
-      )
-      if (isPeek !== true && !isExpired) replica.touch(record.key, this.#partitions.ageMs(atMs))
+      if (isPeek !== true && !hasTimedOut(replica, record.key)) replica.touch(record.key, this.#partitions.ageMs(atMs))
       return { kind: 'record', bytes: encodeMessage({ kind: 'record', record }) }
     }
     // All owners must agree on an expiry, because one that was cut off does not know of the last access.

@@ -25,6 +25,7 @@ import type { Replica } from '../../../replication/replica.js'
 import type { LoadOutcome } from '../../../sessions/contract/absent-ids.js'
 import type { Ownership } from '../../../sessions/contract/topology.js'
 import { RESERVED_PREFIX } from '../../../sessions/session/attribute-scope.js'
+import { hasTimedOut } from '../../../sessions/session/session-numbers.js'
 import { ClientAccesses, isAccessReport } from './client-accesses.js'
 import type { StartKnowledge } from './doubts.js'
 import { isSliceRequest } from './large-records.js'
@@ -270,7 +271,8 @@ export class PartitionedStore implements RecordStore {
 
   touch(key: RecordKey): void {
     const replica = this.#reader(key)
-    replica?.touch(key)
+    // If a cached copy has timed out, only the owners know whether the session still lives.
+    if (replica !== undefined && !hasTimedOut(replica, key)) replica.touch(key)
     if (replica !== this.partitions.copies.get(partitionOfKey(key))?.replica) this.#accesses.use(key)
   }
 

@@ -5,7 +5,7 @@ import { exchangesOf, FetchExchange, responseOf } from '../requests/exchanges/fe
 import { refusalOf, UNAVAILABLE } from '../requests/respond/refusal.js'
 import { gateOf, SessionGate } from '../requests/session-gate.js'
 import type { SessionHost } from '../requests/session-host.js'
-import { checkSessionOptions, type SessionOptions } from '../requests/session-options.js'
+import { checkSecrets, checkSessionOptions, type SessionOptions } from '../requests/session-options.js'
 import type { RequestSession } from '../requests/use/request-session.js'
 
 /** Options of {@link fetchSession}. `filter`, `readOnly`, `onMoved` and `onError` get the `Request`. */
@@ -88,9 +88,12 @@ export function lazyGate(options: FetchSessionOptions): () => Promise<SessionGat
     const start = gateOf<Request>(options)
     return async () => start.now ?? (await start.wait()) ?? Promise.reject(startFailed())
   }
-  // A build loads the module too, and must not join the group.
+  // A build loads the module too, and must neither join the group nor need the secrets.
   checkSessionOptions(options)
-  return derive<SessionHost, SessionGate<Request>>(options.cluster, cluster => new SessionGate({ ...options, cluster }))
+  return derive<SessionHost, SessionGate<Request>>(options.cluster, cluster => {
+    checkSecrets(options)
+    return new SessionGate({ ...options, cluster })
+  })
 }
 
 /** Throws a TypeError unless these are a `Request` and a function. */

@@ -105,8 +105,6 @@ class HonoExchange extends FetchExchange<Context> {
  * Changes are written when the handlers have returned, also after an error. If the response is a stream, changes made while it
  * is sent are written when it ends. Everything else is as with `clusterSession` of `tribeline/http`.
  *
- * Behind a proxy that ends TLS, set `trustProxy` or `cookie.secure`.
- *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  *
  * @example

@@ -14,6 +14,7 @@ import { type FetchExchange, responseOf } from '../requests/exchanges/fetch-exch
 import { UNAVAILABLE } from '../requests/respond/refusal.js'
 import type { SessionGate } from '../requests/session-gate.js'
 import type { SessionHost } from '../requests/session-host.js'
+import { checkSecrets } from '../requests/session-options.js'
 import type { RequestSession } from '../requests/use/request-session.js'
 import { endUse } from '../requests/use/running-accesses.js'
 import {
@@ -72,6 +73,7 @@ interface NextRequestApi {
 /** `nextSession`, with the functions of Next.js as an argument. */
 export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions): NextSession {
   checkOptions(options)
+  if (!isNextBuild()) checkSecrets(options)
   watchResponses()
   const cluster = derive(options.cluster, (host: SessionHost) => host)
   const writing = lazyGate({ ...options, cluster })

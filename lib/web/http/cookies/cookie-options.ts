@@ -9,8 +9,8 @@ export interface SessionCookieOptions {
   /** Browsers accept `none` only over TLS. Default `lax`. */
   readonly sameSite?: 'lax' | 'strict' | 'none'
   /**
-   * Whether browsers send the cookie over TLS only. Default `auto`: yes, if the request came over TLS (even if a
-   * trusted proxy says so), or if the cookie's name begins with `__Secure-` or `__Host-`.
+   * Whether browsers send the cookie over TLS only. Default `auto`: yes, if the request came over TLS or has
+   * `X-Forwarded-Proto: https`, or if the cookie's name begins with `__Secure-` or `__Host-`.
    */
   readonly secure?: boolean | 'auto'
   /**

@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { SendReceipt } from '../../../channel/topic.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
+import { opensUnder } from '../cookies/cookie-name.js'
 import type { Admission, GateRequest } from '../requests/admit/admission.js'
 import type { Started } from '../requests/admit/after-start.js'
 import { callAfter } from '../requests/after-wait.js'
@@ -49,7 +50,7 @@ export class MigratingGate extends ExpressGate {
   async #load(header: string): Promise<Session | undefined> {
     for (const id of this.cookie.ids(header, this.route.cookie)) {
       const session = await this.migration.load(id)
-      if (session === undefined) continue
+      if (session === undefined || !opensUnder(session, this.cookie.name)) continue
       if (!this.sessions.manager.isPassive(id)) await this.migration.touch(session)
       return session
     }

@@ -23,11 +23,11 @@ export interface ExpressSessionOptions
   readonly name?: string | undefined
   /** An older word for `name`. */
   readonly key?: string | undefined
-  /** Default: `{ path: '/', httpOnly: true }`. */
+  /** Default: `{ path: '/', httpOnly: true }`. Without `secure`, a cookie that is sent over TLS is `Secure`. */
   readonly cookie?: CookieOptions | ((req: Request) => CookieOptions) | undefined
   /** Makes the id of a new session. No other session may have it. Default: 24 random bytes. */
   readonly genid?: ((req: Request) => string) | undefined
-  /** Whether to believe `X-Forwarded-Proto`. Default: the setting `trust proxy` of Express decides. */
+  /** `false` ignores `X-Forwarded-Proto`. By default, that header counts, whatever `trust proxy` says. */
   readonly proxy?: boolean | undefined
   /** Has no effect: each request keeps its session alive, and only changes are written. */
   readonly resave?: boolean | undefined

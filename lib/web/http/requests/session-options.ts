@@ -1,6 +1,8 @@
 import type { IncomingMessage } from 'node:http'
 import type { Lazy } from '../../../base/collections/lazy.js'
-import { checkNames, custom, flag, pick } from '../../../base/options.js'
+import { optionError } from '../../../base/option-errors.js'
+import { checkNames, custom, flag, isBlock, pick } from '../../../base/options.js'
+import { refuseUnexpanded } from '../../../channel/security/secrets.js'
 import type { AttributeScopeOptions } from '../../../sessions/session/attribute-scope.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
 import { isCookieName } from '../cookies/cookie-header.js'
@@ -33,7 +35,7 @@ export interface SessionOptions<R> extends Omit<CommitOptions, 'storeEmpty'>, At
   readonly cluster: Lazy<SessionHost>
   /**
    * Signs the session cookie. Of a list, the first secret signs and all verify, so you can change the secret. Default: a
-   * key that follows from the `secret` of the cluster. Required if that has none.
+   * key that follows from the `secret` of the cluster. Required if that has none. `undefined` is refused.
    */
   readonly secret?: string | readonly string[]
   /** Name of the session cookie. Default `tribeline.sid`, or that of the Tomcats with `routing: 'tomcat'`. */
@@ -93,7 +95,7 @@ export interface SessionOptions<R> extends Omit<CommitOptions, 'storeEmpty'>, At
   readonly rolling?: boolean
   /** Whether a new session without any attribute is stored too. Default false. */
   readonly saveUninitialized?: boolean
-  /** Whether to believe `X-Forwarded-Proto` of a proxy. Default false: then the framework's setting decides. */
+  /** Has no effect, because `X-Forwarded-Proto` always counts. */
   readonly trustProxy?: boolean
   /**
    * Seconds after which a session that begins here ends, even if it is in use; 0: never. Default:
@@ -175,4 +177,19 @@ export const SESSION_OPTION_NAMES: readonly string[] = [...Object.keys(OTHERS), 
 export function checkSessionOptions(options: SessionOptions<never>): void {
   checkNames(options, SESSION_OPTION_NAMES)
   pick(RULES, options)
+}
+
+/** A variable that one server lacks would make it sign with another key, and log out each user that comes to it. */
+export function checkSecrets(options: { readonly secret?: unknown; readonly signOn?: unknown }): void {
+  for (const [name, block] of [
+    ['secret', options],
+    ['signOn.secret', options.signOn],
+  ] as const) {
+    if (!isBlock(block) || !('secret' in block)) continue
+    refuseUnexpanded(block.secret, name)
+    if (block.secret !== undefined) continue
+    const remedy =
+      'If no server has had a value for it, delete the option. Otherwise copy the value of the other servers, because a new one would log everybody out'
+    throw optionError(name, `Option ${name} is undefined, probably because its variable is not set. ${remedy}`)
+  }
 }

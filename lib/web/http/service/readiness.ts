@@ -1,8 +1,9 @@
 import { Buffer } from 'node:buffer'
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { Lazy } from '../../../base/collections/lazy.js'
+import { derive, type Lazy } from '../../../base/collections/lazy.js'
 import { EagerStart } from '../../../base/eager-start.js'
 import { InvalidOptionError } from '../../../base/errors.js'
+import { warn } from '../../../base/warnings.js'
 import type { DeltaManager } from '../../../sessions/session/delta-manager.js'
 import { Http2Connections } from './http2-connections.js'
 
@@ -19,8 +20,8 @@ export type ClusterState = 'joining' | 'ready' | 'draining' | 'left'
 /** Why a member that has started is not ready yet: it may lack sessions, so the process that it replaces must not stop. */
 export interface StartupProblem {
   /**
-   * `rejected`, `dns failure`, `handshake timeout`, `unreachable`, `state transfer`, `peer not ready`, `no session server` or
-   * `discovering`.
+   * `rejected`, `dns failure`, `handshake timeout`, `unreachable`, `state transfer`, `peer not ready`, `no session server`,
+   * `discovering`, or `invalid option` if a cluster could not start.
    */
   readonly reason: string
   /** The cause in words, with names and addresses. The readiness check leaves it out, because it may be public. */
@@ -91,7 +92,7 @@ export function readyHandler(cluster: Lazy<ReadinessHost>): (req: IncomingMessag
     }
     // If a start has failed, this tries again. No other request would, because the load balancer sends none.
     if (start.now === undefined) void start.wait()
-    const { status, headers, body } = readyAnswer(start.now ?? JOINING)
+    const { status, headers, body } = readyAnswer(start.now ?? notStarted(start.error))
     res.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) })
     res.end(req.method === 'HEAD' ? undefined : body)
   }
@@ -99,10 +100,20 @@ export function readyHandler(cluster: Lazy<ReadinessHost>): (req: IncomingMessag
 
 /** {@link readyAnswer} as a `Response`. With the result of `sharedCluster`, the first check joins the group. */
 export async function readyResponse(cluster: Lazy<ReadinessHost>): Promise<Response> {
-  // The middleware reports a promise that has failed.
-  const host = await (typeof cluster === 'function' ? cluster() : Promise.resolve(cluster).catch(() => JOINING))
-  const { body, status, headers } = readyAnswer(checked(host))
+  const host = await derive(cluster, checked)().catch((error: Error) => {
+    if (typeof cluster === 'function' && !(error instanceof InvalidOptionError)) throw error
+    warn('TRIBELINE_START_FAILED', `This process is not ready, because the start failed: ${error?.message}`)
+    return notStarted(error)
+  })
+  const { body, status, headers } = readyAnswer(host)
   return new Response(body, { status, headers: { ...headers } })
+}
+
+/** No retry corrects an option, so the check names it. Other errors can have addresses, and the check may be public. */
+function notStarted(error: unknown): ReadinessHost {
+  if (!(error instanceof InvalidOptionError)) return JOINING
+  const startupProblem = { reason: 'invalid option', detail: error.option, remedy: error.message }
+  return { ...JOINING, state: 'ready', startupProblem }
 }
 
 /** Undefined if the member is ready. */

@@ -3,7 +3,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { forWholeApplication, ownOptions } from '../adapters/fastify-plugin.js'
 import { carryOut, NodeRequest } from '../requests/exchanges/node-request.js'
 import { gateOf } from '../requests/session-gate.js'
-import { guardEarlyReplies } from './fastify-session.js'
+import { guardRequests } from './fastify-session.js'
 import { carriedBy } from './fastify-session-object.js'
 import { isStale as isStaleRequest, type LibraryVisit, type RouteCookieOptions, route } from './routed-request.js'
 import { visitOf, withClientWrites } from './store-visit.js'
@@ -37,7 +37,7 @@ export async function routeCookie(app: FastifyInstance, options: RouteCookieOpti
     const gate = start.now
     if (gate === undefined) return start.delay(reply.raw, () => handleRoute.call(this, request, reply, next))
     const { raw } = request
-    const client = new NodeRequest(gate, raw, request.originalUrl, () => request.protocol === 'https')
+    const client = new NodeRequest(raw, request.originalUrl, () => request.protocol === 'https')
     carryOut(gate.admit(client), reply.raw, next, admitted => {
       route(gate, client, reply.raw, admitted, () => outcomeOf(request, reply.raw.headersSent))
       withClientWrites(admitted.tokens, raw, next)
@@ -50,7 +50,7 @@ export async function routeCookie(app: FastifyInstance, options: RouteCookieOpti
     visitOf(request.raw).id = session?.sessionId
     next()
   })
-  guardEarlyReplies(app)
+  guardRequests(app)
 }
 
 forWholeApplication(routeCookie, 'tribeline-route')

@@ -31,7 +31,7 @@ export function routeCookie(options: RouteCookieOptions): Middleware {
   return async function handleRoute(ctx, next) {
     const gate = start.now ?? (await start.wait())
     if (gate === undefined) return respondInKoa(ctx, UNAVAILABLE)
-    const client = new NodeRequest(gate, ctx.req, ctx.originalUrl, () => ctx.secure)
+    const client = new NodeRequest(ctx.req, ctx.originalUrl, () => ctx.secure)
     return await carryOutInKoa(gate.admit(client), ctx, next, admitted => {
       route(gate, client, ctx.res, admitted, () => {
         const { id, written, isRegenerated } = visitOf(ctx.req)

@@ -1,6 +1,7 @@
 import type { Context } from 'koa'
 import { traceLoad } from '../../../sessions/session/diagnostics.js'
 import type { Session } from '../../../sessions/session/session.js'
+import { opensUnder } from '../cookies/cookie-name.js'
 import { pausedTooOften, untilFresh } from '../requests/after-wait.js'
 import { debug } from '../requests/debug.js'
 import { keepAliveDuring } from '../requests/use/running-accesses.js'
@@ -91,6 +92,8 @@ export class KoaSessionStore {
       resume?.()
     }
     endTrace?.()
+    const name = cookieNameIn(ctx)
+    if (view !== undefined && name !== undefined && !opensUnder(view, name)) view = undefined
     this.#stored.guards.arrive(visit, key, view)
     const turn = queue?.enter('resumed', req)
     if (turn !== undefined) await turn
@@ -124,7 +127,8 @@ export class KoaSessionStore {
       const data = Object.fromEntries(Object.entries(session).filter(([name]) => !name.startsWith('_')))
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
       const hasNextUser = visit.succession?.hasNextUser(base, data)
-      const saving = { base, isReadOnly: this.#isReadOnly(ctx), isSuccessor: visit.isRegenerated === true, hasNextUser }
+      const [isReadOnly, isSuccessor] = [this.#isReadOnly(ctx), visit.isRegenerated === true]
+      const saving = { base, isReadOnly, isSuccessor, hasNextUser, cookieName: cookieNameIn(ctx) }
       const { view, receipt } = this.#stored.save(key, data, cookie, saving)
       if (view !== undefined) {
         remember(visit, key, view)
@@ -186,6 +190,11 @@ export class KoaSessionStore {
 /** A call without a context belongs to no request. */
 function visitIn(ctx: Partial<Context> | undefined): KoaVisit {
   return ctx === undefined ? {} : visitOf(ctx.req ?? ctx)
+}
+
+/** With `signed: false`, nothing else ties koa-session's cookie to its name. */
+function cookieNameIn(ctx: { readonly sessionOptions?: { readonly key?: string } } | undefined): string | undefined {
+  return ctx?.sessionOptions?.key
 }
 
 /** Call it before koa-session saves the session object under its new id. */

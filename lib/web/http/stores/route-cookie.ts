@@ -38,7 +38,7 @@ export function routeCookie(options: RouteCookieOptions): SessionHandler {
   return function handleRoute(req: ExpressSessionRequest, res, next) {
     const gate = start.now
     if (gate === undefined) return start.delay(res, () => handleRoute(req, res, next))
-    const client = new NodeRequest(gate, req)
+    const client = new NodeRequest(req)
     carryOut(gate.admit(client), res, next, admitted => {
       const report = (error: unknown): void => gate.report(error, req)
       visitOf(req).report = report

@@ -2,10 +2,12 @@ import type { ServerResponse } from 'node:http'
 import type { Lazy } from '../../../../base/collections/lazy.js'
 import { EagerStart } from '../../../../base/eager-start.js'
 import { SessionUnavailableError } from '../../../../base/errors.js'
+import { isNextBuild } from '../../../../base/next-build.js'
 import { callAfter } from '../after-wait.js'
 import { isResponseOver, setHead } from '../respond/held-response.js'
 import { UNAVAILABLE } from '../respond/refusal.js'
 import type { SessionHost } from '../session-host.js'
+import { checkSecrets } from '../session-options.js'
 
 /** These options, once their cluster has started. */
 export type Started<Options> = Options & { readonly cluster: SessionHost }
@@ -24,12 +26,13 @@ export class AfterStart<T, Host extends object = SessionHost> extends EagerStart
 }
 
 /** A gate for these options. `check` finds wrong options at once, as far as that needs no cluster. */
-export function gateAfterStart<Options extends { readonly cluster: Lazy<SessionHost> }, Gate>(
-  options: Options,
-  check: (options: Options) => void,
-  make: (options: Started<Options>) => Gate,
-): AfterStart<Gate> {
+export function gateAfterStart<
+  Options extends { readonly cluster: Lazy<SessionHost>; readonly secret?: unknown },
+  Gate,
+>(options: Options, check: (options: Options) => void, make: (options: Started<Options>) => Gate): AfterStart<Gate> {
   check(options)
+  // A build runs without the secrets of the servers.
+  if (!isNextBuild()) checkSecrets(options)
   return new AfterStart(options.cluster, cluster => make({ ...options, cluster }))
 }
 

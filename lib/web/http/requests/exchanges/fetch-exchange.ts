@@ -12,6 +12,7 @@ import { SECRET_NAMES, type SessionGate } from '../session-gate.js'
 import { ExchangeWithMethods } from '../use/exchange-methods.js'
 import type { RequestSession } from '../use/request-session.js'
 import { endUse, startUse } from '../use/running-accesses.js'
+import { isForwardedSecure } from './node-request.js'
 
 /** Next.js loads one copy of the library for its proxy, and one for the routes. */
 const NEEDED: unique symbol = Symbol.for('tribeline.needed-cookies')
@@ -72,7 +73,7 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
   }
 
   override get isSecure(): boolean {
-    return this.#raw.url.startsWith('https:') || this.gate.isForwardedSecure(this.header('x-forwarded-proto'))
+    return this.#raw.url.startsWith('https:') || isForwardedSecure(this.header('x-forwarded-proto'))
   }
 
   protected override get isOver(): boolean {
@@ -189,7 +190,7 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     nextTurn(() => void this.#commitLate())
   }
 
-  /** Passes a body on. The session stays alive meanwhile, and its late changes are written before the body ends. */
+  /** Passes a body on. Late changes of the session are written before the body ends. */
   #follow(body: ReadableStream<Uint8Array>): ReadableStream<Uint8Array> {
     const session = this.#current
     if (session === undefined || session.isInvalidated || wasDiscarded(session)) return body
@@ -197,12 +198,11 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     this.#commitsLate = true
     let isCancelled = false
     const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
-      // Only a pending read counts as an access, because a server can drop a body without cancelling it.
-      if (this.keepAlive()) startUse(this)
-      const { done, value } = await reader.read().finally(() => endUse(this))
+      const { done, value } = await reader.read()
       if (isCancelled) return
       if (!done) return controller.enqueue(value)
       await this.#commitLate()
+      this.countEnd()
       if (this.refusal(200) !== undefined) throw new Error('A change of the session was not stored')
       controller.close()
     }

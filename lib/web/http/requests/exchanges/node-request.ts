@@ -3,31 +3,23 @@ import { hasUnreadBody } from '../../../../base/load/waiting-request.js'
 import type { Admission, Admitted, GateRequest } from '../admit/admission.js'
 import { callAfter } from '../after-wait.js'
 import { isResponseOver, setHead } from '../respond/held-response.js'
-import type { SessionGate } from '../session-gate.js'
 
 /** A request of `node:http` as the gate needs it. `isSecure`: whether the framework says that it came over TLS. */
 export class NodeRequest implements GateRequest<IncomingMessage> {
   readonly request: IncomingMessage
   readonly method: string | undefined
   readonly url: string
-  readonly #gate: SessionGate<IncomingMessage>
   readonly #isSecure: (() => boolean) | undefined
 
-  constructor(
-    gate: SessionGate<IncomingMessage>,
-    req: IncomingMessage,
-    url: string = urlOf(req),
-    isSecure?: () => boolean,
-  ) {
+  constructor(req: IncomingMessage, url: string = urlOf(req), isSecure?: () => boolean) {
     this.request = req
     this.method = req.method
     this.url = url
-    this.#gate = gate
     this.#isSecure = isSecure
   }
 
   get isSecure(): boolean {
-    return this.#isSecure?.() === true || isSecureRequest(this.request, this.#gate)
+    return this.#isSecure?.() === true || isSecureRequest(this.request)
   }
 
   header(name: 'accept' | 'cookie' | 'sec-fetch-site' | 'upgrade'): string | undefined {
@@ -65,9 +57,19 @@ export function urlOf(req: IncomingMessage & { readonly originalUrl?: string }):
   return req.originalUrl ?? req.url ?? '/'
 }
 
-/** Whether a request came over TLS, as far as proxies are trusted. */
-export function isSecureRequest(req: IncomingMessage, gate: SessionGate<IncomingMessage>): boolean {
+/** Whether a request came over TLS, to this server or to a proxy. */
+export function isSecureRequest(req: IncomingMessage): boolean {
   if ((req.socket as { encrypted?: boolean }).encrypted === true) return true
-  // Express has a setting of its own for proxies, and `req.secure` follows it.
-  return gate.isForwardedSecure(req.headers['x-forwarded-proto']) || (req as { secure?: boolean }).secure === true
+  // Applications behind other kinds of proxies override `req.secure` of Express.
+  return isForwardedSecure(req.headers['x-forwarded-proto']) || (req as { secure?: boolean }).secure === true
+}
+
+/** Whether `X-Forwarded-Proto` names TLS. The header needs no trust, because a forged one affects only the cookies of its sender. */
+export function isForwardedSecure(header: string | string[] | undefined): boolean {
+  return header !== undefined && /^\s*https\s*(,|$)/i.test(String(header))
+}
+
+/** Whether the server has handed the request to a listener of `upgrade`. An offer such as `Upgrade: h2c` alone does not count. */
+export function isUpgrade(req: IncomingMessage & { readonly upgrade?: boolean }): boolean {
+  return req.upgrade ?? req.headers.upgrade !== undefined
 }

@@ -10,18 +10,18 @@ import { callBack, type SessionCallback } from './session-callbacks.js'
 /** What `regenerate` keeps. */
 export interface RegenerateOptions {
   /**
-   * `true`: the session stays the same and only its id changes. A list: the new session gets these attributes of the
+   * `true`: the session stays the same and only its id changes. A list, or one name: the new session gets these attributes of the
    * old one. Default `false`: the new session is empty.
    */
-  readonly keep?: boolean | readonly string[]
+  readonly keep?: boolean | string | readonly string[]
 }
 
 /** Options of {@link RequestSessionMethods.login}. */
 export interface RequestLoginOptions extends LoginOptions {
   /**
-   * A list: the user gets a new session with only these attributes, and the default lifetime. The object on which you have called
+   * A list, or one name: the user gets a new session with only these attributes, and the default lifetime. The object on which you have called
    * `login` is then that session. `false` is an empty list. `true`: the session stays.
-   * Default: it stays, with a warning if its attributes belonged to another user.
+   * Default: the session of a guest or of the same user stays, and that of another user is replaced by an empty one.
    */
   readonly keep?: RegenerateOptions['keep']
 }

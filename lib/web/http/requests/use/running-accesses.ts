@@ -1,6 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import { atWakeUp, pulse } from '../../../../base/runtime/node-clock.js'
 import type { Session } from '../../../../sessions/session/session.js'
+import { isUpgrade } from '../exchanges/node-request.js'
 
 /** Less than a third of the shortest lifetime that a session can have. */
 const PERIOD_MS = 250
@@ -9,11 +10,14 @@ const LONG_LIFETIME = 8
 /** Another member may shorten a session's lifetime, so each session is checked after this time at the latest. */
 const REST_MAX_MS = 10_000
 
-/** A running request, whose session must not expire. */
+/**
+ * A running request. Its session must not expire until the headers are sent. What stays open after that, such as an event stream or
+ * an upgraded socket, is no activity of the user.
+ */
 export interface RunningUse {
   /** Its place among the running ones, or -1. */
   runningAt: number
-  /** Keeps the request's session alive. Returns false if the request is over. */
+  /** Keeps the request's session alive, if the request still counts. Returns false if the request is over. */
   keepAlive(): boolean
   /** Only if a store has loaded the session. */
   readonly session?: Session
@@ -53,23 +57,29 @@ export function endUse(use: RunningUse): void {
 }
 
 /**
- * Keeps a session alive until the response is over. For stores of other session libraries. The first check leaves it alone, because
- * it can come before the handler has said that it is a poll.
+ * Notes a request for which a store has loaded the session, until its connection is over. The first check leaves the session alone,
+ * because it can come before the handler has said that it is a poll.
  */
 export function keepAliveDuring(session: Session, res: ServerResponse, isPassive?: () => boolean): void {
   let isFirst = isPassive !== undefined
+  const isSocket = isUpgrade(res.req)
+  const touch = (): void => void (isPassive?.() !== true && touchInTime(session))
   const use: RunningUse = {
     runningAt: -1,
     session,
     res,
     keepAlive() {
-      if (!isFirst && isPassive?.() !== true) touchInTime(session)
+      if (!isFirst && !isSocket && !res.headersSent) touch()
       isFirst = false
-      return !res.destroyed
+      return !(isSocket ? res.req.socket : res).destroyed
     },
   }
+  if (isSocket) touch()
   startUse(use)
-  res.once('close', () => endUse(use))
+  res.once('close', () => {
+    endUse(use)
+    if (res.writableEnded && !isSocket) touch()
+  })
 }
 
 /** Has a view count as that of a running request, even if no request has loaded it, until the result is called. */

@@ -46,13 +46,13 @@ export function upgradesThrough(
     if (gate === undefined) return refuse(req)
     const { cookie } = req.headers
     if (gate.read(cookie).id === undefined) return undefined
-    const wait = gate.admit(new NodeRequest(gate, req))
+    const wait = gate.admit(new NodeRequest(req))
     const admission = wait instanceof Promise ? await waited(wait, req.socket) : wait
     if (admission.kind === 'skip' || req.socket?.destroyed) return undefined
     if (admission.kind !== 'proceed') return refuse(req)
     // If the request has several session cookies, the wait may have changed which of them names a live session.
     const { id } = gate.read(cookie)
-    const session = id === undefined ? undefined : gate.sessions.manager.find(id, gate.view(req.url ?? '/', req))
+    const session = id === undefined ? undefined : gate.open(id, gate.view(req.url ?? '/', req))
     session?.touch()
     if (session === undefined || gate.signOn?.asksAlways !== true) return session
     const visit = new SignOnVisit(gate.signOn, cookie)
