@@ -20,7 +20,7 @@ const cluster = await createCluster({
   // The DNS of Kubernetes caches its answers. A pod that started alone on an old answer would form a group of its own.
   membership: { service: 'static', dns, awaitOwnAddress: process.env.KUBERNETES_SERVICE_HOST !== undefined },
   receiver: { address },
-  // Keeps the sessions if all containers crash. Without the variable, they are only in memory, which causes a warning in production.
+  // Keeps the sessions if all containers crash. Production requires the variable, or else `persist: false`.
   persist: process.env.SESSION_DIR,
   // Containers of one machine fail together. With `manager: 'backup'` in place of `persist`, the backups are at other locations.
   sessions: { location },

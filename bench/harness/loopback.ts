@@ -38,6 +38,7 @@ export function loopbackOptions(
   return {
     name,
     group: group.group,
+    persist: false,
     membership:
       group.service === 'static'
         ? { service: 'static', members }

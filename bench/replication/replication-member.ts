@@ -198,6 +198,7 @@ async function main(config: ReplicationMemberConfig): Promise<void> {
     ...(secret === undefined ? {} : { secret }),
     name,
     group,
+    persist: false,
     membership: { service: 'multicast', bind: '127.0.0.1', port: multicastPort, dropTime: 10_000 },
     receiver: { address: '127.0.0.1', port: receiverPort, autoBind: 100 },
   })

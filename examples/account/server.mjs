@@ -29,8 +29,7 @@ const sessions = session({
   // Leave this out unless other applications share the login. The sign-on's cookie is one more that can be stolen.
   signOn: true,
   maxLifetime: 30 * DAY_SECONDS,
-  // Behind a proxy that ends TLS, also set Express's "trust proxy".
-  cookie: { sameSite: 'lax', secure: 'auto' },
+  cookie: { sameSite: 'lax' },
 })
 
 /** Prevents cross-site request forgery. Browsers send `Origin` with each POST and each WebSocket. */

@@ -14,7 +14,7 @@ const cluster = await createCluster({
   name,
   group: 'shop',
   secret: readSecrets(process.env.CLUSTER_SECRET),
-  membership: { bind: '127.0.0.1' },
+  membership: { service: 'multicast', bind: '127.0.0.1' },
   receiver: { address: '127.0.0.1' },
   // The same folder for all processes of this host.
   persist: SESSION_DIR,

@@ -6,6 +6,7 @@ import { nextSession } from 'tribeline/next'
 export const getCluster = sharedCluster(() => ({
   group: 'shop',
   secret: readSecrets(process.env.CLUSTER_SECRET),
+  membership: { dns: process.env.CLUSTER_DNS },
   persist: process.env.SESSION_DIR,
 }))
 export const { withSession, readSession } = nextSession({ cluster: getCluster })

@@ -101,6 +101,8 @@ export async function explained<T>(flags: Flags, run: () => T | Promise<T>): Pro
 /** Options that do not follow directly from one on the command line. */
 const FLAGS_OF: Readonly<Record<string, string>> = {
   secret: 'secret-file',
+  membership: 'member',
+  persist: 'disk',
   'membership.address': 'multicast',
   'membership.port': 'multicast',
 }

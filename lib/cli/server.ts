@@ -10,7 +10,6 @@ import type { Cluster } from '../cluster/cluster.js'
 import type { ClusterOptions } from '../cluster/cluster-options.js'
 import { createSessionServer } from '../cluster/create.js'
 import type { DrainReport } from '../cluster/drain.js'
-import { choicesText, missingChoices } from '../cluster/required-choices.js'
 import type { SessionsOptions } from '../cluster/sessions-options.js'
 import { readyHandler } from '../web/http/service/readiness.js'
 import { wholeNumberOf } from './arguments.js'
@@ -152,11 +151,9 @@ async function runServer(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
     ...given,
     sessions: { ...given.sessions, ...(await storageOf(values)), manager: 'backup' },
   }
-  const missing = missingChoices(options)
-  if (missing.length > 0) throw new UsageError(choicesText(missing, CHOICE_FLAGS))
   terminal.print(`Joining the group ${options.group ?? 'tribeline'}`)
   const stopped = aborted(stop)
-  const joined = explained(FLAGS, () => createSessionServer(options))
+  const joined = explained(FLAGS, () => createSessionServer(options, CHOICE_FLAGS))
   const hint = call.runtime.clock.setTimer(HINT_MS, () =>
     terminal.warn(`Still joining. To see what is wrong: ${PROGRAM} status, with the same options`),
   )

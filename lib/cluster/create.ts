@@ -19,11 +19,14 @@ import {
 } from './cluster-options.js'
 import { modeOf, optionsFor, runtimeFor, warnOfMode } from './modes.js'
 import { warnOfFolder } from './persist-warnings.js'
-import { choicesError, missingChoices } from './required-choices.js'
+import { type Alternatives, choicesError, missingChoices } from './required-choices.js'
 import { activeListeners } from './signal-conflicts.js'
 import { EXIT_CODES } from './stop-signals.js'
 
-type Role = Pick<Member, 'isGuest' | 'isClient' | 'isSessionServer'> & { readonly isCommand?: boolean }
+type Role = Pick<Member, 'isGuest' | 'isClient' | 'isSessionServer'> & {
+  readonly isCommand?: boolean
+  readonly flags?: Alternatives | undefined
+}
 
 interface Parts {
   readonly runtime: Runtime
@@ -60,9 +63,9 @@ export async function createCluster(options: ClusterOptions = {}): Promise<Clust
   return await withoutContext(join, options, {})
 }
 
-/** As {@link createCluster}, for `tribeline server`. */
-export function createSessionServer(options: ClusterOptions): Promise<Cluster> {
-  return join({ ...options, mode: 'member' }, { isSessionServer: true })
+/** As {@link createCluster}, for `tribeline server`. `flags`: what its errors offer for missing options. */
+export function createSessionServer(options: ClusterOptions, flags?: Alternatives): Promise<Cluster> {
+  return join({ ...options, mode: 'member' }, { isSessionServer: true, flags })
 }
 
 /** As {@link createChannel}, for the other commands. */
@@ -147,9 +150,11 @@ export function createChannel(options: Omit<ClusterOptions, 'sessions' | 'replic
   return channel
 }
 
-function refuseUnsafe(options: ClusterOptions, { isGuest }: Role): void {
+function refuseUnsafe(options: ClusterOptions, { isGuest, isCommand, flags }: Role): void {
+  // Commands only visit a group, and must reach it however it is set up.
+  if (isCommand === true) return
   const missing = missingChoices(options, isGuest)
-  if (missing.length > 0) throw choicesError(missing, options)
+  if (missing.length > 0) throw choicesError(missing, options, flags)
   refuseUnexpanded(options.secret)
 }
 
@@ -162,9 +167,10 @@ function channelOf(options: ClusterOptions, role: Role): Parts {
   const log = Log.open(options.logger, runtime.clock)
   const stopped = (): void => log?.end()
   try {
-    // Commands only visit a group, and must reach it however it is set up.
-    if (role.isCommand !== true) refuseUnsafe({ ...options, mode }, role)
+    // A wrong option is reported first, because it may be a misspelled choice. But an unset secret belongs to the missing ones.
+    if ('secret' in options && (options.secret ?? '') === '') refuseUnsafe({ ...options, mode }, role)
     const ofServer = resolveClusterOptions({ ...options, mode }, `node-${suffix}`, runtime.network.hostName)
+    refuseUnsafe({ ...options, mode }, role)
     const resolved = { ...optionsFor(mode, ofServer, suffix), log }
     const isHost = role.isGuest !== true && resolved.channel.isGuest !== true
     const hasNoWeight = isHost && resolved.placement?.place.weight === 0
@@ -172,9 +178,10 @@ function channelOf(options: ClusterOptions, role: Role): Parts {
     const hasDefaultTiming = (frequency ?? dropTime ?? ringAbove) === undefined
     // These periods hold at all times if they are given.
     if ((tickMs ?? touchFlushMs) !== undefined) Scheduler.of(runtime.clock).wake(Infinity)
+    const { flags, ...marks } = role
     const channel = new Channel(
       { runtime, isSimulated: options.runtime !== undefined, stopped },
-      { ...resolved.channel, ...role, hasNoWeight, hasDefaultTiming },
+      { ...resolved.channel, ...marks, hasNoWeight, hasDefaultTiming },
     )
     return { runtime, channel, resolved, membership: ofServer.channel.membership }
   } catch (error) {

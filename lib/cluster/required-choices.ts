@@ -5,7 +5,10 @@ import { isLoopback } from '../channel/membership/address-text.js'
 import type { ClusterOptions } from './cluster-options.js'
 
 /** An option for which no default is safe. */
-export type Choice = 'secret' | 'membership' | 'persist'
+type Choice = 'secret' | 'membership' | 'persist'
+
+/** For each such option, the ways to choose. */
+export type Alternatives = Readonly<Record<Choice, readonly string[]>>
 
 const RISKS: Readonly<Record<Choice, string>> = {
   secret: 'Without a secret, anybody who reaches the port can join the group and read all sessions.',
@@ -14,7 +17,7 @@ const RISKS: Readonly<Record<Choice, string>> = {
   persist: 'With NODE_ENV=production, name the storage. Without one, a restart of all members logs everybody out.',
 }
 
-const OPTION_LINES: Readonly<Record<Choice, readonly string[]>> = {
+const OPTION_LINES: Alternatives = {
   secret: [
     'secret: readSecrets(process.env.CLUSTER_SECRET), // make one with: openssl rand -base64 32',
     "secret: readSecrets(process.env.CLUSTER_SECRET), plain: 'accept', // for one deployment, if the group is running without a secret",
@@ -64,16 +67,20 @@ function isSet(value: unknown): boolean {
   return /[^\s,]/.test(String(value ?? ''))
 }
 
-/** Says for each choice why it is needed, and gives its alternatives. */
-export function choicesText(missing: readonly Choice[], lines: Readonly<Record<Choice, readonly string[]>>): string {
-  const parts = missing.map(one => [`${RISKS[one]} Add one of these:`, ...lines[one]].join('\n  '))
-  return [...parts, 'A variable that is unset or empty counts as missing.'].join('\n')
-}
-
-/** The error for {@link missingChoices}, with lines to paste into the options. */
-export function choicesError(missing: readonly Choice[], { sessions }: ClusterOptions): InvalidOptionError {
+/** The error for {@link missingChoices}. `given`: the alternatives as flags of a command, in place of lines for the options. */
+export function choicesError(
+  missing: readonly Choice[],
+  { sessions }: ClusterOptions,
+  given?: Alternatives,
+): InvalidOptionError {
   const needsOwnFolder = sessions?.manager === 'backup' || sessions?.ack === 'stored'
   const persist = needsOwnFolder ? OPTION_LINES.persist.with(0, DISK_STORAGE) : OPTION_LINES.persist
-  const text = choicesText(missing, { ...OPTION_LINES, persist })
-  return optionError(missing[0] as Choice, `Missing options of the cluster: ${missing.join(', ')}\n${text}`)
+  const lines = given ?? { ...OPTION_LINES, persist }
+  const parts = missing.map(one => [`${RISKS[one]} Add one of these:`, ...lines[one]].join('\n  '))
+  const text = [
+    `Missing options: ${missing.join(', ')}`,
+    ...parts,
+    'A variable that is unset or empty counts as missing',
+  ]
+  return optionError(missing[0] as Choice, text.join('\n'))
 }

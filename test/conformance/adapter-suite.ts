@@ -40,10 +40,8 @@ export type AdapterOptions = Omit<
 /** An adapter under test. */
 export interface Adapter {
   readonly name: string
-  /** Whether the framework has its own setting for trusted proxies. */
-  readonly trustsProxies: boolean
-  /** Listens on 127.0.0.1; the port. `trusts`: the framework's setting for proxies. */
-  serve(t: ExecutionContext, options: AdapterOptions, handler: VisitHandler, trusts?: boolean): Promise<number>
+  /** Listens on 127.0.0.1; the port. */
+  serve(t: ExecutionContext, options: AdapterOptions, handler: VisitHandler): Promise<number>
 }
 
 export const secret = 'keep it to yourself'
@@ -445,19 +443,22 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
     t.is((await browser.get('/app/a')).text, 'some')
   })
 
-  check('with secure: auto, X-Forwarded-Proto counts only if the proxy is trusted', async t => {
+  check('X-Forwarded-Proto makes the cookie Secure, unless the option secure says otherwise', async t => {
     const [cluster] = await place.members(t, 1)
-    const isSecure = async (options: Partial<AdapterOptions>, proto: string, trusts?: boolean): Promise<boolean> => {
-      const port = await serve(t, { cluster, secret, ...options }, counting, trusts)
+    const table: [Partial<AdapterOptions>, string, boolean][] = [
+      [{}, 'https', true],
+      [{}, 'HTTPS, http', true],
+      [{}, 'http, https', false],
+      [{ trustProxy: false }, 'https', true],
+      [{ trustProxy: true }, 'http', false],
+      [{ cookie: { secure: true } }, 'http', true],
+      [{ cookie: { secure: false } }, 'https', false],
+    ]
+    for (const [options, proto, isSecure] of table) {
+      const port = await serve(t, { cluster, secret, ...options }, counting)
       const { set } = await new Browser(port).get('/', { 'x-forwarded-proto': proto })
-      return /; Secure/.test(String(named(set, SID)))
+      t.is(/; Secure/.test(String(named(set, SID))), isSecure, JSON.stringify([options, proto]))
     }
-    t.true(await isSecure({ trustProxy: true }, 'https'))
-    t.true(await isSecure({ trustProxy: true }, 'https, http'))
-    t.false(await isSecure({ trustProxy: true }, 'http, https'))
-    t.false(await isSecure({}, 'https'))
-    t.true(await isSecure({ cookie: { secure: true } }, 'http'))
-    if (adapter.trustsProxies) t.true(await isSecure({}, 'https', true), 'as the framework says')
   })
 
   check('unsigned, forged and oversized cookies lead to no session', async t => {

@@ -72,7 +72,6 @@ async function answer(handler: VisitHandler, req: IncomingMessage, res: ServerRe
 
 const nodeHttp: Adapter = {
   name: 'node:http',
-  trustsProxies: false,
   async serve(t, options, handler) {
     const handle = clusterSession(options)
     return listen(t, (req, res) => handle(req, res, () => void answer(handler, req, res)))
@@ -81,10 +80,8 @@ const nodeHttp: Adapter = {
 
 const onExpress: Adapter = {
   name: 'Express',
-  trustsProxies: true,
-  async serve(t, options, handler, trusts = false) {
+  async serve(t, options, handler) {
     const app = express()
-    app.set('trust proxy', trusts)
     app.set('env', 'test')
     app.use(clusterSession(options))
     app.use(async (req, res) => {
@@ -102,9 +99,8 @@ const onExpress: Adapter = {
 
 const onFastify: Adapter = {
   name: 'Fastify',
-  trustsProxies: true,
-  async serve(t, options, handler, trusts = false) {
-    const app = fastify({ trustProxy: trusts, forceCloseConnections: true, pluginTimeout: 0 })
+  async serve(t, options, handler) {
+    const app = fastify({ forceCloseConnections: true, pluginTimeout: 0 })
     await app.register(fastifySession, options)
     app.addHook('onSend', async ({ headers }, reply) => void reply.headers(wantedCaching(headers)))
     app.setErrorHandler((error, _request, reply) =>
@@ -124,8 +120,8 @@ const onFastify: Adapter = {
 const hijackedFastify: Adapter = {
   ...onFastify,
   name: 'Fastify, hijacked replies',
-  async serve(t, options, handler, trusts = false) {
-    const app = fastify({ trustProxy: trusts, forceCloseConnections: true, pluginTimeout: 0 })
+  async serve(t, options, handler) {
+    const app = fastify({ forceCloseConnections: true, pluginTimeout: 0 })
     await app.register(fastifySession, options)
     app.get('/*', (request: FastifyRequest, reply) => {
       reply.hijack()
@@ -145,9 +141,8 @@ const hijackedFastify: Adapter = {
   },
 }
 
-function koaApp(options: Parameters<typeof koaSession>[0], trusts: boolean): Koa {
+function koaApp(options: Parameters<typeof koaSession>[0]): Koa {
   const app = new Koa()
-  app.proxy = trusts
   app.silent = true
   app.use((ctx, next) =>
     next().catch(error => {
@@ -162,9 +157,8 @@ function koaApp(options: Parameters<typeof koaSession>[0], trusts: boolean): Koa
 
 const onKoa: Adapter = {
   name: 'Koa',
-  trustsProxies: true,
-  async serve(t, options, handler, trusts = false) {
-    const app = koaApp(options, trusts)
+  async serve(t, options, handler) {
+    const app = koaApp(options)
     app.use(async ctx => {
       const reply = await handler(visitOf(ctx.url, ctx))
       ctx.type = 'text/plain'
@@ -178,8 +172,8 @@ const onKoa: Adapter = {
 const bareKoa: Adapter = {
   ...onKoa,
   name: 'Koa, ctx.respond = false',
-  async serve(t, options, handler, trusts = false) {
-    const app = koaApp(options, trusts)
+  async serve(t, options, handler) {
+    const app = koaApp(options)
     app.use(async ctx => {
       ctx.respond = false
       ctx.res.statusCode = 200
@@ -215,7 +209,6 @@ function streamOf(pieces: AsyncIterable<string>): ReadableStream {
 
 const onFetch: Adapter = {
   name: 'fetch',
-  trustsProxies: false,
   async serve(t, options, handler) {
     const withSession = fetchSession(options)
     return listenFetch(t, request =>
@@ -249,7 +242,6 @@ const onFetch: Adapter = {
 
 const onHono: Adapter = {
   name: 'Hono',
-  trustsProxies: false,
   async serve(t, { onError, ...options }, handler) {
     const app = new Hono<HonoSession>()
     app.use(async (c, next) => {

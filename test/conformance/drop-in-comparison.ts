@@ -132,6 +132,10 @@ export async function compareWithExpressSession(t: ExecutionContext, seed: numbe
           const url = `${path}?server=${server}&streams=${streams}&steps=${script}`
           const { status, text, set } = await browser.get(url, { 'x-forwarded-proto': proto })
           const sent = set.filter(one => !one.startsWith('tribeline_')).map(one => parseSetCookie(one))
+          // With us, a cookie that is sent over TLS is Secure by default.
+          const isDefault = (given.cookie as { secure?: unknown } | undefined)?.secure === undefined
+          if (browser === theirBrowser && isDefault && proto === 'https' && given.proxy !== false)
+            for (const one of sent) one.secure = true
           // With us, an id that was replaced gets no new session.
           if (script.includes('regenerate') && sent.length === 0) browser.cookies.clear()
           return {

@@ -15,6 +15,8 @@ import * as onFastify from '../../lib/web/http/fastify.js'
 import { sessionOf } from '../../lib/web/http/index.js'
 import * as onKoa from '../../lib/web/http/koa.js'
 import { BROWSER, portWithoutTimeouts } from '../helpers/http-client.js'
+import { oneManager } from '../helpers/session-managers.js'
+import { Browser, named, secret } from './adapter-suite.js'
 import { adapters } from './adapters.js'
 import { type Bag, fastifySession, koaSession } from './session-libraries.js'
 
@@ -25,9 +27,8 @@ const CERTIFICATE = {
 }
 const CA = read('test/fixtures/certificates/authority.crt')
 
-const CHECKLIST = /^## Checklist$.*?^## /ms.exec(read('lib/docs/operations/production.md'))?.[0] ?? ''
-/** The applications of this test set the option only because the checklist asks for it. */
-const OF_CHECKLIST = CHECKLIST.includes("`cookie: { secure: 'auto' }`") ? { cookie: { secure: 'auto' as const } } : {}
+/** Other session libraries set their own cookie, and need this option and their framework's trust in the proxy. */
+const AUTO = { cookie: { secure: 'auto' as const } }
 
 async function listen(t: ExecutionContext, listener: RequestListener, isTls: boolean = false): Promise<number> {
   const server = isTls ? createHttpsServer(CERTIFICATE, listener) : createServer(listener)
@@ -52,7 +53,7 @@ async function cookiesThroughProxy(t: ExecutionContext, port: number): Promise<s
 }
 
 function expressWith(t: ExecutionContext, ...middleware: RequestHandler[]): Promise<number> {
-  const app = express().set('trust proxy', 1).use(middleware)
+  const app = express().use(middleware)
   app.use(async (req, res) => {
     Object.assign(req.session, { cart: 'tea' })
     await sessionOf(req)?.login('ann')
@@ -73,15 +74,15 @@ const SETUPS: readonly Setup[] = [
   [
     'the drop-in',
     ['connect.sid', 'tribeline.sso'],
-    (t, cluster) => expressWith(t, dropIn({ cluster, application: 'shop', signOn: true, ...OF_CHECKLIST })),
+    (t, cluster) => expressWith(t, dropIn({ cluster, application: 'shop', signOn: true })),
   ],
   [
     'the store for express-session',
     ['connect.sid'],
     (t, cluster) => {
-      const options = { secret: cluster.cookieSecrets, resave: false, saveUninitialized: false, ...OF_CHECKLIST }
+      const options = { secret: cluster.cookieSecrets, resave: false, saveUninitialized: false, ...AUTO }
       const store = new onExpress.TribelineStore({ cluster })
-      return expressWith(t, onExpress.routeCookie({ cluster }), expressSession({ ...options, store }))
+      return expressWith(t, onExpress.routeCookie({ cluster }), expressSession({ ...options, proxy: true, store }))
     },
   ],
   [
@@ -92,7 +93,7 @@ const SETUPS: readonly Setup[] = [
       const store = new onFastify.FastifySessionStore({ cluster })
       await app.register(onFastify.routeCookie, { cluster })
       await app.register(fastifyCookie)
-      await app.register(fastifySession, { secret: cluster.cookieSecrets, store, ...OF_CHECKLIST })
+      await app.register(fastifySession, { secret: cluster.cookieSecrets, store, ...AUTO })
       app.get('/', async visit => ((visit as unknown as { session: Bag }).session['cart'] = 'tea'))
       await app.ready()
       return listen(t, app.routing)
@@ -110,19 +111,19 @@ const SETUPS: readonly Setup[] = [
     },
   ],
   ...adapters.map(
-    ({ name, trustsProxies, serve }): Setup => [
+    ({ name, serve }): Setup => [
       `the middleware for ${name}`,
       ['tribeline.sid', 'tribeline.sso'],
       (t, cluster) => {
-        const options = { cluster, application: 'shop', signOn: true, ...(!trustsProxies && { trustProxy: true }) }
-        return serve(t, options, async ({ session }) => String(await session.login('ann')), trustsProxies)
+        const options = { cluster, application: 'shop', signOn: true }
+        return serve(t, options, async ({ session }) => String(await session.login('ann')))
       },
     ],
   ),
 ]
 
 for (const [name, own, serve] of SETUPS) {
-  test(`behind a proxy that terminates TLS, the production checklist makes all cookies Secure with ${name}`, async t => {
+  test(`behind a proxy that terminates TLS, all cookies are Secure with ${name}`, async t => {
     const cluster = await createCluster({
       secret: 'a secret that only this test knows',
       membership: { service: 'static', members: [] },
@@ -138,3 +139,20 @@ for (const [name, own, serve] of SETUPS) {
     )
   })
 }
+
+test('by default, the cookies of the drop-in follow each request', async t => {
+  const isSecure = (set: readonly string[]): boolean[] => [...new Set(set.map(one => /; secure(;|$)/i.test(one)))]
+  for (const [options, overTls] of [
+    [{}, true],
+    [{ cookie: () => ({}) }, true],
+    [{ cookie: { secure: false } }, false],
+    [{ proxy: false }, false],
+  ] as const) {
+    const browser = new Browser(await expressWith(t, dropIn({ cluster: oneManager(), secret, ...options })))
+    for (const proto of ['http', 'https', 'http']) {
+      const { set } = await browser.get('/', { 'x-forwarded-proto': proto })
+      t.truthy(named(set, 'connect.sid'))
+      t.deepEqual(isSecure(set), [overTls && proto === 'https'], JSON.stringify([options, proto]))
+    }
+  }
+})

@@ -16,6 +16,7 @@ const { scripts } = JSON.parse(readFileSync('package.json', 'utf8'))
 Object.assign(process.env, {
   PATH: `${process.cwd()}/node_modules/.bin:${process.env['PATH']}`,
   CLUSTER_SECRET: secret,
+  CLUSTER_DNS: 'localhost:4000',
   ADMIN_PASSWORD: secret,
   HOSTNAME: '127.0.0.1',
   HOST: '127.0.0.1',

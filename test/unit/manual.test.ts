@@ -172,7 +172,7 @@ const CLUSTER: Subject = {
   ...at('options.md', 'What most applications need', 'createCluster'),
   further: rows('lib/replication/README.md', 'Fine-tuning'),
   // It checks the same options as createCluster, and starts nothing.
-  call: createChannel,
+  call: (options: object) => createChannel({ secret, ...options }),
   blocks: ['membership', 'receiver', 'sender', 'sessions', 'users', 'rebalance', 'replication'],
 }
 const MIDDLEWARE: Subject = {

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { InvalidOptionError } from '../../lib/base/errors.js'
-import { flag, oneOf, type RulesOf, resolve, text, wholeNumber } from '../../lib/base/options.js'
+import { flag, isBlock, oneOf, type RulesOf, resolve, text, wholeNumber } from '../../lib/base/options.js'
 import { dispatch } from '../../lib/channel/interceptors/dispatch.js'
 import { tcpFailureDetector } from '../../lib/channel/interceptors/tcp-failure-detector.js'
 import { throughput } from '../../lib/channel/interceptors/throughput.js'
@@ -225,7 +225,10 @@ const wrongClusters: readonly (readonly [options: unknown, message: RegExp])[] =
 
 for (const [options, message] of wrongClusters) {
   test(`createCluster refuses ${JSON.stringify(options)}, ${message.source.slice(0, 32)}`, async t => {
-    await t.throwsAsync(createCluster(options as ClusterOptions), { code: 'INVALID_OPTION', message })
+    await t.throwsAsync(createCluster((isBlock(options) ? { secret: false, ...options } : options) as ClusterOptions), {
+      code: 'INVALID_OPTION',
+      message,
+    })
   })
 }
 

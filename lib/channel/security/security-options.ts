@@ -5,7 +5,7 @@ import { GroupKeys } from './group-keys.js'
 import { readSecrets, SECRET_LENGTH_MIN, SET_SECRET, warnOfShellSyntax, withTrimmed } from './secrets.js'
 import type { GroupSecurity } from './secure-network.js'
 
-/** How the members of a group protect their traffic. One of `secret` and `tls` is required, unless `receiver.address` is a loopback address. */
+/** How the members of a group protect their traffic. Except on a loopback address, one of `secret` and `tls` is required. */
 export interface SecurityOptions {
   /**
    * Text that all members of the group share, at least 16 characters: `openssl rand -base64 32` makes one. Connections and

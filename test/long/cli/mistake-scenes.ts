@@ -103,6 +103,7 @@ export function inProcess(env: NodeJS.ProcessEnv, own: ClusterOptions, listed: L
     const options: ClusterOptions = {
       ...onLoopback(await listed(t), await freePort()),
       replication: { joinTimeoutMs: 0, discoveryTimeoutMs: 500 },
+      persist: false,
       ...own,
     }
     const script = `import { setTimeout } from 'node:timers/promises'

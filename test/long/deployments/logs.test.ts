@@ -22,6 +22,8 @@ function processWarnings(t: ExecutionContext): string[] {
   return codes
 }
 
+const QUOTED = '"a secret with literal quotes"'
+
 /** A pino logger, and what it has written. */
 function pino(): { logger: Logger; records: Record<string, unknown>[] } {
   const records: Record<string, unknown>[] = []
@@ -30,15 +32,15 @@ function pino(): { logger: Logger; records: Record<string, unknown>[] } {
 
 test.serial('a logger gets the warnings of the process in place of stderr, until it is out of use', async t => {
   const [warnings, { logger, records }] = [processWarnings(t), pino()]
-  await createChannel({ logger, membership: { service: 'static' } }).stop()
+  await createChannel({ logger, secret: QUOTED }).stop()
   warnNotStored(new SessionInvalidError('topsecretid'))
   t.like(records, [
-    { level: 40, code: 'TRIBELINE_NO_ADDRESSES' },
+    { level: 40, code: 'TRIBELINE_SECRET' },
     { code: 'TRIBELINE_SESSION_NOT_STORED', msg: 'A session is no longer valid' },
   ])
   t.deepEqual(warnings, [])
-  createChannel({ membership: { service: 'static' } })
-  t.deepEqual([warnings, records.length], [['TRIBELINE_NO_ADDRESSES'], 2])
+  createChannel({ secret: QUOTED })
+  t.deepEqual([warnings, records.length], [['TRIBELINE_SECRET'], 2])
 })
 
 test.serial('a logger that throws does not hide a warning, and what is no logger is refused', async t => {

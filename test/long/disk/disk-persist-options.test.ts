@@ -93,23 +93,14 @@ test('persist refuses passivation and wrong options by their full names, even wi
   t.deepEqual(readdirSync(folder), [])
 })
 
-test('in production, persist warns if it names no folder or an unexpanded one', async t => {
-  const [empty, unexpanded, none] = [
-    /^The option persist is empty.*Check the variable.*$/,
-    /no shell has expanded/,
-    /^$/,
-  ]
+test('in production, persist warns if it names an unexpanded folder', async t => {
+  const [unexpanded, none] = [/no shell has expanded/, /^$/]
   const table: [string, RegExp][] = [
-    ['persist: undefined', empty],
-    ["persist: ''", empty],
-    ['persist: { path: undefined }', empty],
-    ["persist: { path: '' }, mode: 'standalone'", empty],
-    ["persist: '', sessions: { manager: 'backup' }", /persist is empty.*Use sessions\.storage/],
     ["persist: '~/sessions'", /no shell has expanded, so the sessions are in \/.+\/~\/sessions,/],
     ["persist: { path: '$HOME/sessions' }", unexpanded],
     [`persist: 'state/\${APP}'`, unexpanded],
     ["persist: process.cwd() + '/~ann/sessions'", unexpanded],
-    ['', none],
+    ['persist: false', none],
     ["persist: 'PROGRA~1/c$/sessions'", none],
     ["persist: '', mode: 'client'", none],
     ["persist: '~/sessions', mode: 'client'", none],
@@ -124,7 +115,7 @@ test('in production, persist warns if it names no folder or an unexpanded one', 
 test('the warning of lost sessions recommends only a disk option that is possible and not yet set', async t => {
   const file = path.join(temporaryFolder(), 'file')
   writeFileSync(file, '')
-  const options = ['', "sessions: { manager: 'backup' }", `persist: ${JSON.stringify(file)}`]
+  const options = ['persist: false', "persist: false, sessions: { manager: 'backup' }", `persist: ${JSON.stringify(file)}`]
   const use = "cluster.sessions.create({ attributes: [['user', 'ann']] }); await cluster.drain({ graceMs: 0 })"
   const [inMemory, partitioned, failing] = await warningsOf('TRIBELINE_DATA_LOST', 'production', options, use)
   t.regex(inMemory!, /store them on disk \(option persist\)/)

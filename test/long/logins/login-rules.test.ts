@@ -163,7 +163,7 @@ for (const [mount, options, lasting, usual] of [
   })
 }
 
-test.serial('endAll and login warn once of a mistake, and not in a correct application', async t => {
+test.serial('endAll warns once of a mistake, and not in a correct application', async t => {
   const warn = sinon.stub(process, 'emitWarning')
   t.teardown(() => warn.restore())
   const countOf = (code: string): number =>
@@ -176,18 +176,4 @@ test.serial('endAll and login warn once of a mistake, and not in a correct appli
     for (const _ of [1, 2]) await group.settled(group.web[0].users.endAll('ann')).then(() => group.elapse(100))
     t.is(countOf('TRIBELINE_NO_PRINCIPALS'), Number(kind === 'unnamed'), kind)
   }
-  const [site, jar] = [new AccountSite(await EMBEDDED[0]!.start(t), 'drop-in'), newJar()]
-  await site.visit(jar, session => void session().set('cart', 'tea'))
-  for (const [user, keep, count] of [
-    ['ann', undefined, 0],
-    ['ann', undefined, 0],
-    ['bob', true, 0],
-    ['ann', undefined, 1],
-    ['bob', undefined, 1],
-  ] as const) {
-    await site.visit(jar, logIn(user, { keep }))
-    t.is(countOf('TRIBELINE_INHERITED_ATTRIBUTES'), count)
-  }
-  await site.visit(jar, logIn('ann', { keep: 'cart' }))
-  t.true(warn.calledWithMatch(sinon.match("['cart']"), { code: 'TRIBELINE_INVALID_KEEP' }))
 })

@@ -189,7 +189,8 @@ export function checkSecrets(options: { readonly secret?: unknown; readonly sign
     refuseUnexpanded(block.secret, name)
     if (block.secret !== undefined) continue
     const remedy =
-      'If no server has had a value for it, delete the option. Otherwise copy the value of the other servers, because a new one would log everybody out'
+      'If no server has had a value for it, delete the option. ' +
+      'Otherwise copy the value of the other servers, because a new one would log everybody out'
     throw optionError(name, `Option ${name} is undefined, probably because its variable is not set. ${remedy}`)
   }
 }

@@ -19,8 +19,8 @@ export interface RegenerateOptions {
 /** Options of {@link RequestSessionMethods.login}. */
 export interface RequestLoginOptions extends LoginOptions {
   /**
-   * A list, or one name: the user gets a new session with only these attributes, and the default lifetime. The object on which you have called
-   * `login` is then that session. `false` is an empty list. `true`: the session stays.
+   * A list, or one name: the user gets a new session with only these attributes, and the default lifetime. The object on which you
+   * have called `login` is then that session. `false` is an empty list. `true`: the session stays.
    * Default: the session of a guest or of the same user stays, and that of another user is replaced by an empty one.
    */
   readonly keep?: RegenerateOptions['keep']

@@ -60,10 +60,7 @@ const refused: readonly (readonly [options: object, message: RegExp])[] = [
   ],
   [{ routeCookie: '__Host-at', cookie: { path: '/shop' } }, /^Option routeCookie must be a name without __Host-/],
   [{ seenCookie: '__Host-seen', cookie: { path: '/shop' } }, /^Option seenCookie must be a name without __Host-/],
-  [
-    { secret: undefined },
-    /^Option secret must be a string, or a list of them, unless createCluster has a secret; got undefined$/,
-  ],
+  [{ secret: undefined }, /^Option secret is undefined, /],
   [{ secret: '' }, /^Option secret must be .*; got ""$/],
   [{ secret: [] }, /^Option secret must be .*; got an array$/],
   [{ secret: ['fine', ''] }, /^Option secret must be .*; got an array$/],

@@ -1,0 +1,127 @@
+import type { IncomingMessage } from 'node:http'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import test, { type ExecutionContext } from 'ava'
+import { sign } from 'cookie-signature'
+import type { RequestHandler } from 'express'
+import expressSession from 'express-session'
+import { isBoundTo } from '../../lib/web/http/cookies/cookie-name.js'
+import { TribelineStore } from '../../lib/web/http/express.js'
+import { upgradeSession as upgradeDropIn } from '../../lib/web/http/express-session.js'
+import { upgradeSession } from '../../lib/web/http/index.js'
+import { httpGet } from '../helpers/http-client.js'
+import { type ManagerFixture, oneManager } from '../helpers/session-managers.js'
+import { Browser } from './adapter-suite.js'
+import { adapters } from './adapters.js'
+import { serveDropIn, serveWith } from './drop-in.js'
+import { type Bag, libraries } from './session-libraries.js'
+
+/** All applications sign with it, as they do with `cluster.cookieSecrets`. */
+const secret = 'thirty-two characters at the very least'
+
+type Serve = (t: ExecutionContext, cluster: ManagerFixture, name: string) => Promise<number>
+
+function handle(url: string, bag: Bag): object {
+  if (url === '/login') bag.user = 'ann'
+  return { user: bag.user }
+}
+
+const SITES: readonly (readonly [string, Serve])[] = [
+  ...adapters.map(({ name: title, serve }): [string, Serve] => [
+    title,
+    (t, cluster, name) =>
+      serve(t, { cluster, secret, name }, ({ url, session }) => JSON.stringify(handle(url, session))),
+  ]),
+  [
+    'tribeline/express-session',
+    (t, cluster, name) => serveDropIn(t, { cluster, secret, name }, (req, bag) => handle(req.url, bag)),
+  ],
+  // `routeCookie` is not told the name.
+  ...libraries.map(({ name: title, serve }): [string, Serve] => [
+    title,
+    (t, cluster, name) => {
+      const options = { name, cookieName: name, key: name, signed: false }
+      return serve(t, cluster, async (url, bag) => void handle(url, bag), options, {}, { cluster })
+    },
+  ]),
+]
+
+const isAnn = async (port: number, cookie: string): Promise<boolean> =>
+  (await httpGet(port, '/', { cookie })).text.includes('"ann"')
+
+/** Logs in, and returns the value of the session cookie. */
+async function logIn(cluster: ManagerFixture, port: number, name: string): Promise<string> {
+  const [browser, known] = [new Browser(port), [...cluster.sessions.ids()]]
+  await browser.get('/login')
+  // A store ties its first session to the name after the response.
+  while (![...cluster.sessions].some(one => !known.includes(one.id) && isBoundTo(one, name))) await nextTurn()
+  return browser.cookies.get(name) as string
+}
+
+for (const [title, serve] of SITES) {
+  test(`${title}: a session opens only under the name of its cookie`, async t => {
+    const cluster = oneManager()
+    const [shop, blog, office] = await Promise.all(['shop', 'shop', 'office'].map(name => serve(t, cluster, name)))
+    for (const _ of ['first', 'later']) {
+      const value = await logIn(cluster, shop!, 'shop')
+      const escaped = [...decodeURIComponent(value)].map(one => `%${one.charCodeAt(0).toString(16)}`).join('')
+      for (const cookie of [`office=${value}`, `shop=${value}; office=${value}`, `shop=${value}; office=${escaped}`])
+        t.false(await isAnn(office!, cookie), cookie)
+      t.true(await isAnn(shop!, `shop=${value}`))
+      t.true(await isAnn(blog!, `shop=${value}; office=${await logIn(cluster, office!, 'office')}`))
+    }
+  })
+
+  test(`${title}: a session that is tied to no name opens`, async t => {
+    const cluster = oneManager()
+    const port = await serve(t, cluster, 'shop')
+    const value = await logIn(cluster, port, 'shop')
+    for (const session of cluster.sessions) {
+      session.setReserved('\u0000name', undefined)
+      await cluster.sessions.commit(session)
+    }
+    t.true(await isAnn(await serve(t, cluster, 'office'), `office=${value}`))
+  })
+}
+
+for (const upgrade of [upgradeSession, upgradeDropIn]) {
+  test(`upgradeSession of ${upgrade === upgradeSession ? 'tribeline/http' : 'the drop-in'} refuses a renamed cookie`, async t => {
+    const cluster = oneManager()
+    const value = await logIn(cluster, await SITES[0]![1](t, cluster, 'shop'), 'shop')
+    const userAt = async (name: string): Promise<unknown> => {
+      const req = { url: '/', headers: { cookie: `${name}=${value}` } } as IncomingMessage
+      return (await upgrade({ cluster, secret, name })(req))?.get('user')
+    }
+    t.deepEqual([await userAt('shop'), await userAt('office')], ['ann', undefined])
+  })
+}
+
+test('a store that two middlewares share keeps their sessions apart, and both work', async t => {
+  const cluster = oneManager()
+  const store = new TribelineStore({ cluster })
+  const middleware = (name: string): RequestHandler =>
+    expressSession({ name, store, secret, resave: false, saveUninitialized: false })
+  const names = ['shop', 'office']
+  const ports = await Promise.all(names.map(name => serveWith(t, middleware(name), (req, bag) => handle(req.url, bag))))
+  for (const own of [0, 0, 1, 0, 1]) {
+    const value = await logIn(cluster, ports[own]!, names[own]!)
+    for (const at of [0, 1]) t.is(await isAnn(ports[at]!, `${names[at]}=${value}`), at === own)
+  }
+})
+
+test('a cookie of the application that has the session id does not close the session of a store', async t => {
+  const cluster = oneManager()
+  const options = {
+    name: 'shop',
+    store: new TribelineStore({ cluster }),
+    secret,
+    resave: false,
+    saveUninitialized: false,
+  }
+  const port = await serveWith(t, expressSession(options), (req, bag, res) => {
+    res.cookie('trace', req.sessionID)
+    return handle(req.url, bag)
+  })
+  await logIn(cluster, port, 'shop')
+  const [id = ''] = cluster.sessions.ids()
+  t.true(await isAnn(port, `trace=${id}; shop=${encodeURIComponent(`s:${sign(id, secret)}`)}`))
+})
