@@ -1,10 +1,9 @@
 import { Buffer } from 'node:buffer'
 import { AdminService } from '../admin/index.js'
-import { noNetwork, unreachable } from '../base/runtime/no-network.js'
-import type { Clock, Runtime } from '../base/runtime/runtime.js'
+import type { Clock } from '../base/runtime/runtime.js'
 import { sleep } from '../base/runtime/time-limit.js'
 import type { Channel } from '../channel/channel.js'
-import { isLoopback } from '../channel/membership/address-text.js'
+import { onThisHost } from '../channel/security/this-host.js'
 import type { ClusterOptions } from '../cluster/cluster-options.js'
 import { createCommandChannel } from '../cluster/create.js'
 import { clusterOptionsOf, explained, GROUP_FLAGS, RECEIVER_FLAGS } from './cluster-flags.js'
@@ -45,7 +44,7 @@ export async function connected(
     name: `${name}-${Buffer.from(runtime.random.bytes(3)).toString('hex')}`,
     ...given,
     ...(isSecured ? {} : ofThisHost(given)),
-    runtime: isSecured ? runtime : onThisHost(runtime),
+    runtime: isSecured ? runtime : { clock: runtime.clock, random: runtime.random, network: onThisHost(runtime) },
   }
   const channel = await explained(flags, () => createCommandChannel(options))
   const hint = runtime.clock.setTimer(HINT_MS, () => {
@@ -87,37 +86,5 @@ async function membersFound(channel: Channel, clock: Clock): Promise<boolean> {
     known = length
     if (known > 0 && nowMs - changedMs >= (channel.group.unmet.length > 0 ? BUSY_MS : QUIET_MS)) return true
     if (known === 0 && nowMs >= FIND_MS) return false
-  }
-}
-
-/**
- * A runtime that connects to this host only, and hears nobody else. Without a secret, a command could take anybody on the
- * network for a member.
- */
-function onThisHost({ clock, random, network }: Runtime): Runtime {
-  const isHere = (host: string): boolean =>
-    isLoopback(host) || network.addresses().some(({ address }) => address === host)
-  return {
-    clock,
-    random,
-    network: {
-      ...noNetwork(clock),
-      addresses: () => network.addresses(),
-      lookup: name => network.lookup(name),
-      services: name => network.services(name),
-      listen: (...parameters) => network.listen(...parameters),
-      connect(endpoint, timeoutMs, handlers) {
-        if (isHere(endpoint.host)) return network.connect(endpoint, timeoutMs, handlers)
-        return unreachable(clock, endpoint, handlers)
-      },
-      bindDatagram: (options, handlers) =>
-        network.bindDatagram(options, {
-          message: (bytes, from) => {
-            if (isHere(from.host)) handlers.message(bytes, from)
-          },
-          failed: error => handlers.failed(error),
-          sendFailed: error => handlers.sendFailed?.(error),
-        }),
-    },
   }
 }

@@ -364,3 +364,17 @@ for (const [title, port, firstAllowed, expected] of RESERVED_PORTS) {
     t.regex(messages[0] ?? String(member.node?.channel.local.port), expected)
   })
 }
+
+test('a member on loopback without a secret sends nothing to a stranger whose heartbeat it hears', async t => {
+  const sim = new SimCluster<Cluster>({
+    seed: 1,
+    launch: ({ name, runtime }) =>
+      createCluster({ name, runtime, receiver: { address: name === 'own' ? '127.0.0.1' : 'auto' } }),
+  })
+  const [own] = (await sim.started('own')) as [Cluster]
+  const stranger = sim.start('stranger')
+  await sim.run(40_000)
+  own.sessions.create({ attributes: [['user', 'ann']] })
+  await sim.run(10_000)
+  t.deepEqual([own.members.length, stranger.node?.sessions.size], [0, 0])
+})

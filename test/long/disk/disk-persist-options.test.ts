@@ -115,7 +115,11 @@ test('in production, persist warns if it names an unexpanded folder', async t =>
 test('the warning of lost sessions recommends only a disk option that is possible and not yet set', async t => {
   const file = path.join(temporaryFolder(), 'file')
   writeFileSync(file, '')
-  const options = ['persist: false', "persist: false, sessions: { manager: 'backup' }", `persist: ${JSON.stringify(file)}`]
+  const options = [
+    'persist: false',
+    "persist: false, sessions: { manager: 'backup' }",
+    `persist: ${JSON.stringify(file)}`,
+  ]
   const use = "cluster.sessions.create({ attributes: [['user', 'ann']] }); await cluster.drain({ graceMs: 0 })"
   const [inMemory, partitioned, failing] = await warningsOf('TRIBELINE_DATA_LOST', 'production', options, use)
   t.regex(inMemory!, /store them on disk \(option persist\)/)

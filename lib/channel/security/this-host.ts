@@ -1,0 +1,37 @@
+import { noNetwork, unreachable } from '../../base/runtime/no-network.js'
+import type { Network, Runtime } from '../../base/runtime/runtime.js'
+import { isLoopback } from '../membership/address-text.js'
+
+/**
+ * A network that connects to this host only, and hears nobody else. A process without a secret would otherwise take anybody whose
+ * heartbeat it hears for a member, and send its data there, even if it listens only on loopback.
+ */
+export function onThisHost({ clock, network }: Pick<Runtime, 'clock' | 'network'>): Network {
+  const isHere = (host: string): boolean => {
+    try {
+      return isLoopback(host) || network.addresses().some(({ address }) => address === host)
+    } catch {
+      // A sandbox may forbid the list of interfaces.
+      return false
+    }
+  }
+  return {
+    ...noNetwork(clock),
+    addresses: () => network.addresses(),
+    lookup: name => network.lookup(name),
+    services: name => network.services(name),
+    listen: (...parameters) => network.listen(...parameters),
+    connect(endpoint, timeoutMs, handlers) {
+      if (isHere(endpoint.host)) return network.connect(endpoint, timeoutMs, handlers)
+      return unreachable(clock, endpoint, handlers)
+    },
+    bindDatagram: (options, handlers) =>
+      network.bindDatagram(options, {
+        message: (bytes, from) => {
+          if (isHere(from.host)) handlers.message(bytes, from)
+        },
+        failed: error => handlers.failed(error),
+        sendFailed: error => handlers.sendFailed?.(error),
+      }),
+  }
+}
