@@ -26,7 +26,7 @@ const changed = include
 if (changed.length > 0) {
   // If an edit is undone later, an incremental build would see no change, and keep the output of that edit.
   rmSync(compilerOptions.tsBuildInfoFile, { force: true })
-  const options = { outbase: '.', outdir: 'dist', target: compilerOptions.target, sourcemap: true }
+  const options = { outbase: '.', outdir: 'dist', platform: 'node', target: compilerOptions.target, sourcemap: true }
   await build({ ...options, entryPoints: changed }).catch(() => process.exit(1))
 }
 
