@@ -43,11 +43,16 @@ export class ListenError extends TribelineError {
   }
 }
 
-/** A message or a value exceeds a size limit. Nothing was sent or changed. */
+/** A message or a value is too large, or is nested too deeply. Nothing was sent or changed. */
 export class MessageTooLargeError extends TribelineError {
   /** @internal */
-  constructor(what: string, size: number, limit: number, unit = 'bytes') {
-    super('MESSAGE_TOO_LARGE', `${what} has ${size} ${unit}; the limit is ${limit}`)
+  readonly unit: string
+  /** `size` is undefined if the work has stopped at the limit. @internal */
+  constructor(what: string, size: number | undefined, limit: number, unit = 'bytes') {
+    const excess =
+      size === undefined ? `exceeds the limit of ${limit} ${unit}` : `has ${size} ${unit}; the limit is ${limit}`
+    super('MESSAGE_TOO_LARGE', `${what} ${excess}`)
+    this.unit = unit
   }
 }
 

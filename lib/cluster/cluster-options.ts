@@ -149,9 +149,9 @@ export interface ClusterOptions extends SecurityOptions {
   /** How many sessions one principal (user) may have at a time. Default: no limit. */
   readonly users?: UsersOptions
   /**
-   * Encodes attribute values as bytes and decodes them. All members must use the same codec. Default: msgpackr with
-   * structured clone. It keeps Dates, Maps, Sets, typed arrays and references, but turns instances of classes into
-   * plain objects. A codec that knows a class of yours:
+   * Encodes attribute values as bytes and decodes them. All members must use the same codec. The default keeps
+   * Dates, Maps, Sets, BigInts and typed arrays. As with JSON, it calls `toJSON`, turns instances of classes into plain
+   * objects, and copies an object that appears twice. A codec that knows a class of yours:
    *
    * ```ts
    * import { addExtension, Packr } from 'msgpackr'

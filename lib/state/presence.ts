@@ -7,8 +7,7 @@ import { checkNames } from '../base/options.js'
 import { Warnings } from '../base/warnings.js'
 import type { Member } from '../channel/membership/member.js'
 import { decodeText, encodeText } from '../channel/wire/text.js'
-import { decodeValue, encodeValue } from '../channel/wire/value-codec.js'
-import { checkAttribute } from '../replication/records/limits.js'
+import { decodeValue } from '../channel/wire/value-codec.js'
 import type { Entries } from './entries/entries.js'
 import { MemberEntries, type MemberEntriesDeps, type ShownEntry } from './entries/member-entries.js'
 
@@ -143,8 +142,7 @@ export class Presence<T> extends Emitter<PresenceEvents<T>> {
     }
     const update = (next: T): void => {
       if (hasEnded || this.#entries.isClosed) return
-      const bytes = encodeValue(next)
-      checkAttribute('value', bytes)
+      const bytes = this.stored.encode(key, next)
       // The row and the index each have a copy.
       resize(ENTRY_BYTES + 2 * (key.length + bytes.length))
       unwatch ??= onAbort(signal, end)

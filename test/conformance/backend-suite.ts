@@ -7,6 +7,7 @@ import type { Cluster } from '../../lib/cluster/cluster.js'
 import type { ClusterOptions } from '../../lib/cluster/cluster-options.js'
 import type { Session } from '../../lib/sessions/session/session.js'
 import { TribelineStore } from '../../lib/web/http/stores/express-session.js'
+import { EXCESSIVE } from '../helpers/excessive-values.js'
 import { servedAtMostMs } from '../simulation/checkers/expiry-is-final.js'
 import { Browser, gate, type Register } from './adapter-suite.js'
 import type { FrontEnd } from './front-ends.js'
@@ -62,6 +63,28 @@ export function backendSuite(test: Register, setUp: SetUp): void {
     await group.elapse(200)
     for (const member of group.web) t.deepEqual(await usersAt(group, member, IDS), ['nobody'])
   })
+
+  check(
+    'values: toJSON is called, a repeated object is copied, and an excessive value is refused',
+    async (t, group) => {
+      const [a, b] = group.web
+      const address = { street: 'Old Street' }
+      const session = a.sessions.create()
+      session.set('order', { billing: address, shipping: address, user: { hash: 'secret', toJSON: () => 'ann' } })
+      await group.settled(a.sessions.commit(session))
+      for (const [kind, [, make]] of Object.entries(EXCESSIVE))
+        t.throws(
+          () => a.sessions.commit(session.set('order', make())),
+          { code: 'MESSAGE_TOO_LARGE', message: /"order"/ },
+          kind,
+        )
+      await group.elapse(200)
+      await group.settled(b.sessions.load?.(session.id))
+      const order = b.sessions.find(session.id)?.get<Record<string, unknown>>('order')
+      t.deepEqual(order, { billing: address, shipping: address, user: 'ann' })
+      t.not(order?.billing, order?.shipping)
+    },
+  )
 
   regenerateRaces(test, setUp)
   logoutEvents(test, setUp)

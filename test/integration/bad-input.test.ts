@@ -272,7 +272,7 @@ test('invalid requests and replies are rejected', async t => {
   await peer.answers(1)
   const topic = '~rpc:ask'
   const values = [null, 1, [], ['request', 'x', 1], ['error', 1, { toString: 1, valueOf: 1 }], ['other', 1, 1]]
-  for (const payload of [noise(50), ...values.map(encodeValue)])
+  for (const payload of [noise(50), ...values.map(value => encodeValue(value))])
     peer.write(encodeFrame({ kind: 'message', topic, ack: 2, payload }))
   await until(() => peer.frames.some(frame => frame?.kind === 'ack' && frame.received === values.length + 1))
   t.is(figures(a).unknownTopic, 0)

@@ -70,7 +70,7 @@ const values = [
   new Uint8Array(300),
   cycle,
   ['request', 7, { of: 'rpc' }],
-].map(encodeValue)
+].map(value => encodeValue(value))
 
 const table = new MemberTable(
   member,

@@ -11,7 +11,8 @@ import { Packr } from 'msgpackr'
 import { fileName, manifestIn } from '../../lib/backends/embedded/disk/level-check.js'
 import { isTableIntact, readLog } from '../../lib/backends/embedded/disk/level-format.js'
 import { fromNodeRedis } from '../../lib/backends/redis/clients/node-redis.js'
-import { fieldsIn, wrapFields } from '../../lib/channel/wire/value-fields.js'
+import { ValueCopy } from '../../lib/channel/wire/value-copy.js'
+import { wrapFields } from '../../lib/channel/wire/value-fields.js'
 
 const require = createRequire(import.meta.url)
 
@@ -62,17 +63,12 @@ test('msgpackr: its id extension skips all but the last four bytes, and id 0 is 
   t.deepEqual(packr.unpack(wrapFields(bytes, packr.pack(['skipped']))), value)
 })
 
-test('msgpackr: it drops exactly the fields that fieldsIn finds, and calls toJSON on the same objects', t => {
+test('msgpackr: it drops exactly the fields that a ValueCopy lists', t => {
   const packr = new Packr({ structuredClone: true, useRecords: false })
-  for (const Base of [Object, Map, Set, Error, RegExp] as (new () => object)[]) {
-    for (const Type of [Base, class extends Base {}]) {
-      const label = Type === Base ? Base.name : `a subclass of ${Base.name}`
-      const value = Object.assign(new Type(), { field: 1 })
-      t.is(fieldsIn(value).length > 0, !('field' in packr.unpack(packr.pack(value))), label)
-      const toJSON = (): object => Object.assign(new Set(['json']), { inJson: 1 })
-      Object.defineProperty(value, 'toJSON', { value: toJSON })
-      t.is(fieldsIn(value)[0]?.[1] === 'inJson', packr.pack(value).includes('json'), `toJSON of ${label}`)
-    }
+  for (const Type of [Object, Map, Set, Error, RegExp] as (new () => object)[]) {
+    const value = Object.assign(new Type(), { field: 1 })
+    const { fields } = new ValueCopy(value, { bytesMax: Infinity }, {})
+    t.is(fields.length > 0, !('field' in packr.unpack(packr.pack(value))), Type.name)
   }
 })
 

@@ -16,7 +16,9 @@ import type { BackendContext, SessionBackend, SessionState } from '../../session
 import { isSpared, type SessionIndex, type SparedSession } from '../../sessions/contract/session-index.js'
 import type { Topology } from '../../sessions/contract/topology.js'
 import { PUBLIC_ID } from '../../sessions/session/session.js'
+import { OWN_CODEC, type SessionCodec } from '../../sessions/session/session-codec.js'
 import { invalidationWrites } from '../../sessions/session/session-invalidation.js'
+import { JAVA_CODEC } from './sessions/java-codec.js'
 import type { TomcatSettings } from './settings.js'
 import { TomcatMember } from './tomcat-member.js'
 
@@ -30,6 +32,7 @@ export class TomcatBackend implements SessionBackend {
   readonly freshness: Freshness
   /** A session that has just begun in a Tomcat may still be on its way. */
   readonly hasAllLocally = false
+  readonly codec: SessionCodec
   readonly ready: Promise<void>
   readonly #context: BackendContext
   readonly #replicated: ReplicaScope
@@ -40,7 +43,8 @@ export class TomcatBackend implements SessionBackend {
 
   constructor(context: BackendContext, settings: TomcatSettings) {
     const { channel, replicated, localIndex } = context
-    const member = new TomcatMember(context, settings)
+    this.codec = context.codec === OWN_CODEC ? JAVA_CODEC : context.codec
+    const member = new TomcatMember({ ...context, codec: this.codec }, settings)
     this.#context = context
     this.#member = member
     this.#catchUpMs = settings.catchUpMs

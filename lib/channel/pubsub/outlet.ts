@@ -16,10 +16,13 @@ export interface Outlet {
   moveTo?(stream: Pick<Outlet, 'publish'> & { skip(): void }): void
 }
 
+/** The largest message. */
+export const PUBLISHED_BYTES_MAX: number = BACKLOG_BYTES / 2
+
 /** The size of a message in a batch. @throws {MessageTooLargeError} */
 export function checkedBytesOf(subject: string, value: Uint8Array, messageBytesMax: number = Infinity): number {
   const bytes = Buffer.byteLength(subject) + value.length + FIELD_BYTES
-  const bytesMax = Math.min(messageBytesMax, BACKLOG_BYTES / 2)
+  const bytesMax = Math.min(messageBytesMax, PUBLISHED_BYTES_MAX)
   if (bytes > bytesMax) throw new MessageTooLargeError('The message', bytes, bytesMax)
   return bytes
 }

@@ -6,7 +6,7 @@ import { refuseUnknown } from '../../base/options.js'
 import { Warnings } from '../../base/warnings.js'
 import type { Member } from '../membership/member.js'
 import { decodeValue, encodeValue } from '../wire/value-codec.js'
-import type { Outlet } from './outlet.js'
+import { type Outlet, PUBLISHED_BYTES_MAX } from './outlet.js'
 import type { StreamLink, StreamListener } from './stream.js'
 
 /** Events of a {@link PubSub}. */
@@ -101,7 +101,7 @@ export class PubSub<T = unknown> extends Emitter<PubSubEvents> {
       this.#warnings.emit('TRIBELINE_MESSAGE_DROPPED', `A message was published after ${when}`)
       return
     }
-    this.#outlet.publish(subject, encodeValue(value))
+    this.#outlet.publish(subject, encodeValue(value, { bytesMax: PUBLISHED_BYTES_MAX }))
     this.#counts.published++
   }
 

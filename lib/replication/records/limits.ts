@@ -43,11 +43,11 @@ export function checkAttribute(name: string, value: Uint8Array | undefined): num
   const nameBytes = name.length > NAME_BYTES_MAX ? name.length : textBytes(name)
   const size = value?.length ?? 0
   if (nameBytes > NAME_BYTES_MAX) throw new MessageTooLargeError('An attribute name', nameBytes, NAME_BYTES_MAX)
-  if (size > VALUE_BYTES_MAX) throw new MessageTooLargeError(`The value of ${visibleName(name)}`, size, VALUE_BYTES_MAX)
+  if (size > VALUE_BYTES_MAX) throw new MessageTooLargeError(subjectOf(name), size, VALUE_BYTES_MAX)
   return nameBytes
 }
 
-/** The name as the application knows it, without the library's prefix. */
-function visibleName(name: string): string {
-  return JSON.stringify(name.slice(name.lastIndexOf('\u0000') + 1))
+/** Names the value of an attribute in an error, without the library's prefix. */
+export function subjectOf(name: string): string {
+  return `The value of ${JSON.stringify(name.slice(name.lastIndexOf('\u0000') + 1))}`
 }

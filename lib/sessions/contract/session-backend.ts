@@ -43,6 +43,8 @@ export interface SessionBackend {
    * from those of the other members.
    */
   readonly ready: Promise<void>
+  /** Replaces the codec that it was given. */
+  readonly codec?: BackendContext['codec']
   /** Changes while copies of partitions arrive. */
   readonly transferProgress?: number
   /** In a handover: how many records are in partitions that only leaving or starting members have. */

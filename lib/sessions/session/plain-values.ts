@@ -1,5 +1,5 @@
 import { POOLED_BYTES_MAX } from '../../channel/wire/value-memory.js'
-import { JSON_CODEC, OWN_CODEC, type SessionCodec } from './session-codec.js'
+import { isOwnCodec, type SessionCodec } from './session-codec.js'
 
 /*
  * A request that reads an object would decode it, and encode it again to detect changes. For plain data it is much cheaper to copy
@@ -22,7 +22,7 @@ export function decodeCached(codec: SessionCodec, bytes: Uint8Array): unknown {
   if (original !== undefined) return copyOf(original)
   const value = codec.decode(bytes)
   // A few large values would fill the cache, and an application's codec may depend on more than the bytes.
-  const mayCache = bytes.length <= POOLED_BYTES_MAX && (codec === OWN_CODEC || codec === JSON_CODEC)
+  const mayCache = bytes.length <= POOLED_BYTES_MAX && isOwnCodec(codec)
   if (!isObject(value) || !mayCache || !isPlain(value, new Set())) return value
   cachedBytes += bytes.length + ENTRY_BYTES
   if (cachedBytes > CACHED_BYTES_MAX) [originals, cachedBytes] = [new WeakMap(), 0]

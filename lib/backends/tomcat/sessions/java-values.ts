@@ -6,6 +6,7 @@ import { restore, type StoredValue, store } from '../java/stored-value.js'
 import { type ToJavaTerms, toJava } from '../java/to-java.js'
 import { type JavaValue, toJavaScript, withoutContent } from '../java/to-javascript.js'
 import type { JavaNode } from '../java/tree.js'
+import { encodeFromJava, JAVA_CODEC } from './java-codec.js'
 
 /** The limits of a cache of sessions or their values. */
 export const CACHE = { max: 20_000, maxSize: 16_777_216 } as const
@@ -65,7 +66,8 @@ export class JavaValues {
 
   #encode(name: string, node: JavaNode): Uint8Array {
     try {
-      return this.#codec.encode(toJavaScript(node, { isTree: this.#isTree, path: name, types: this.#types }))
+      const value = toJavaScript(node, { isTree: this.#isTree, path: name, types: this.#types })
+      return this.#codec === JAVA_CODEC ? encodeFromJava(value) : this.#codec.encode(value)
     } catch {
       // The application's codec may lack a type, as JSON lacks bigint.
       return this.#codec.encode(node && withoutContent(node))

@@ -4,6 +4,7 @@ import { JavaReader } from '../../../../lib/backends/tomcat/java/stream-reader.j
 import { toJavaScript } from '../../../../lib/backends/tomcat/java/to-javascript.js'
 import { Attributes } from '../../../../lib/backends/tomcat/sessions/attributes.js'
 import { decodeDelta } from '../../../../lib/backends/tomcat/sessions/delta.js'
+import { JAVA_CODEC } from '../../../../lib/backends/tomcat/sessions/java-codec.js'
 import { JavaSession } from '../../../../lib/backends/tomcat/sessions/java-session.js'
 import { readMessage } from '../../../../lib/backends/tomcat/sessions/messages.js'
 import { decodeState, encodeState, type SessionInState } from '../../../../lib/backends/tomcat/sessions/state.js'
@@ -12,7 +13,6 @@ import { fragmentation, gzip } from '../../../../lib/backends/tomcat/tribes/inte
 import { decodeMember, encodeMember } from '../../../../lib/backends/tomcat/tribes/member-package.js'
 import { readRequest } from '../../../../lib/backends/tomcat/tribes/rpc.js'
 import { ProtocolError } from '../../../../lib/base/errors.js'
-import { OWN_CODEC } from '../../../../lib/sessions/session/session-codec.js'
 import { dataIn, messageIn, vector, vectorNames } from './vectors.js'
 
 interface Decoder {
@@ -38,7 +38,7 @@ function decoder<T>(
   return { name, samples: samples.map(sample => new Uint8Array(sample)), decode: bytes => void use(checked(bytes)) }
 }
 
-const attributes = new Attributes({ codec: OWN_CODEC, types: new Map(), principalOf: undefined, failed() {} })
+const attributes = new Attributes({ codec: JAVA_CODEC, types: new Map(), principalOf: undefined, failed() {} })
 const dataOf = (pattern: RegExp): Buffer[] => vectorNames(pattern).map(name => messageIn(name).data as Buffer)
 const sessionsIn = (bytes: Buffer): SessionInState[] => [...decodeState(bytes)].filter(one => one !== undefined)
 const serve = (sessions: SessionInState[]): unknown =>

@@ -16,20 +16,21 @@ import { restore, type StoredValue, store } from '../../../../lib/backends/tomca
 import type { JavaNode, JavaObject } from '../../../../lib/backends/tomcat/java/tree.js'
 import { unwrapJava } from '../../../../lib/backends/tomcat/java/unwrap-java.js'
 import { actionOf } from '../../../../lib/backends/tomcat/sessions/delta.js'
+import { JAVA_CODEC } from '../../../../lib/backends/tomcat/sessions/java-codec.js'
 import { JavaSession } from '../../../../lib/backends/tomcat/sessions/java-session.js'
 import { JavaValues } from '../../../../lib/backends/tomcat/sessions/java-values.js'
 import { BrokenStateError, decodeState, encodeState } from '../../../../lib/backends/tomcat/sessions/state.js'
-import { JSON_CODEC, OWN_CODEC } from '../../../../lib/sessions/session/session-codec.js'
+import { JSON_CODEC } from '../../../../lib/sessions/session/session-codec.js'
 
 // biome-ignore lint/suspicious/noExplicitAny: the values have generated types.
 type Value = any
 
 const ENTITY = defineClass('shop.Entity', '1', { n: 'I', left: 'Ljava/lang/Object;', right: 'Ljava/lang/Object;' })
 const BAG = defineClass('shop.Bag', '1', {}, WRITES)
-const values = new JavaValues(OWN_CODEC, new Map())
-const read = (stored: StoredValue): Value => OWN_CODEC.decode(values.encoded('a', stored))
+const values = new JavaValues(JAVA_CODEC, new Map())
+const read = (stored: StoredValue): Value => JAVA_CODEC.decode(values.encoded('a', stored))
 const write = (value: unknown, old: StoredValue): StoredValue | undefined =>
-  values.stored('a', OWN_CODEC.encode(value), old, [old])
+  values.stored('a', JAVA_CODEC.encode(value), old, [old])
 
 const KINDS = ['entity', 'list', 'object', 'Map', 'bag'] as const
 const plans = fc.array(fc.tuple(fc.constantFrom(...KINDS), fc.nat(), fc.nat()), { minLength: 1, maxLength: 40 })
@@ -201,7 +202,7 @@ for (const [what, old, value, classes] of [
   test.serial(`${what} gives ${classes ? 'one' : 'no'} warning of another class`, t => {
     const warn = sinon.stub(process, 'emitWarning')
     t.teardown(() => warn.restore())
-    for (const _ of [1, 2]) values.stored(what, OWN_CODEC.encode(value), store(old), [])
+    for (const _ of [1, 2]) values.stored(what, JAVA_CODEC.encode(value), store(old), [])
     t.is(warn.callCount, classes ? 1 : 0)
     if (classes) t.regex(String(warn.firstCall.args[0]), classes)
   })
@@ -234,7 +235,7 @@ test('what Node has written itself can get any other kind', t => {
   const kinds = ['a', true, 1, 2 ** 40, 2n ** 60n, [1, 2], [1, 2, 'a'], [0.5, 2], [0.5, 2, {}], { a: 1 }, new Date(1)]
   for (const first of kinds)
     for (const second of kinds.filter(one => ![one, first].every(isNumeric))) {
-      const old = values.stored('a', OWN_CODEC.encode(first), undefined, []) as StoredValue
+      const old = values.stored('a', JAVA_CODEC.encode(first), undefined, []) as StoredValue
       if (Array.isArray(first) && Array.isArray(second) && first.length === second.length) continue
       t.deepEqual(read(write(second, old) as StoredValue), second)
     }

@@ -42,7 +42,12 @@ for (const [kind, make] of Object.entries(KINDS)) {
     t.is(read.owner.self, read.owner)
     t.is(read.owner.shared, read.shared)
     const withoutFields = earlier.unpack(earlier.pack(root))
-    equal(t, earlier.unpack(encodeValue(root)), withoutFields)
+    // Release 0.2 wrote a subclass of Map as an object.
+    equal(
+      t,
+      earlier.unpack(encodeValue(root)),
+      kind === 'a subclass of Map' ? { ...root, owner: new Map() } : withoutFields,
+    )
     equal(t, decodeValue(earlier.pack(root)), withoutFields)
   })
 }

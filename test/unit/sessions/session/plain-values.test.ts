@@ -1,5 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
+import { encodeValue } from '../../../../lib/channel/wire/value-codec.js'
 import { decodeCached, isUnchanged } from '../../../../lib/sessions/session/plain-values.js'
 import { JSON_CODEC, OWN_CODEC } from '../../../../lib/sessions/session/session-codec.js'
 import { SessionDelta } from '../../../../lib/sessions/session/session-delta.js'
@@ -44,7 +45,7 @@ test('decodeCached returns what the codec returns', t => {
 
 test('decodeCached keeps shared references, and its cache is bounded', t => {
   const item = {}
-  const shared = OWN_CODEC.encode([item, item])
+  const shared = encodeValue([item, item])
   for (let read = 0; read < 2; read++) t.is(new Set(decodeCached(OWN_CODEC, shared) as object[]).size, 1)
   const bytes = OWN_CODEC.encode(cart())
   t.true(isUnchanged(decodeCached(OWN_CODEC, bytes), bytes))

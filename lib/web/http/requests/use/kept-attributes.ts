@@ -21,7 +21,7 @@ export function hasChanged(view: Session, name: string): boolean {
   const { pendingDelta: delta } = view
   const before = baseOf(view, name)
   if (before === undefined) return delta.has(name)
-  return !delta.has(name) || !sameBytes(before, delta.encoded(delta.scope.stored(name) as string, delta.get(name)))
+  return !delta.has(name) || delta.differs(delta.scope.stored(name) as string, before)
 }
 
 function baseOf({ pendingDelta: delta }: Session, name: string): Uint8Array | undefined {
