@@ -31,8 +31,8 @@ export class ValueCopy {
   readonly value: unknown
   /** The fields that msgpackr leaves out. Their owners are parts of the copy. */
   readonly fields: Field[] = []
-  /** Whether an object appears twice in the copy. */
-  hasReferences = false
+  /** The objects that appear twice in the copy. Undefined if there are none. */
+  repeated: Set<object> | undefined
   readonly #limits: ValueLimits
   readonly #rules: CopyRules
   /** Without references, the objects that are being copied. Otherwise, all objects so far. */
@@ -71,7 +71,8 @@ export class ValueCopy {
   #object(value: object, depth: number, isJson = false): unknown {
     const known = this.#copies?.get(value)
     if (known !== undefined) {
-      this.hasReferences = true
+      this.repeated ??= new Set()
+      this.repeated.add(known)
       return known
     }
     const { mayRepeat, callsEachToJson = false } = this.#rules
@@ -162,17 +163,30 @@ export class ValueCopy {
       // The decoder gets U+FFFD for half of a surrogate pair, which can make a pattern invalid.
       copy = this.#made(value, new RegExp(Buffer.from(source).toString(), flags))
     } else {
-      const { name, message, cause, errors } = value as AggregateError
-      const isAggregate = value instanceof AggregateError
-      // The constructors would capture a stack trace.
-      const error = (copy = this.#made(value, Object.create((isAggregate ? AggregateError : Error).prototype)))
-      // The decoder would take a name such as `toString` for that of a class.
-      if (typeof name === 'string' && name in Object.prototype) this.fields.push([copy, 'name', name])
-      else error.name = part(name)
-      Object.assign(error, { message: part(message), cause: part(cause), errors: isAggregate && part(errors) })
+      copy = this.#error(value as AggregateError, part)
     }
     for (const name of Object.keys(value))
       if (name !== 'name' || kind !== 'Error') this.#field(value, copy, name, depth)
+    return copy
+  }
+
+  #error(value: AggregateError, part: (one: unknown) => unknown): object {
+    const isAggregate = value instanceof AggregateError
+    // The constructors would capture a stack trace.
+    const copy = this.#made(value, Object.create((isAggregate ? AggregateError : Error).prototype))
+    const parts = {
+      name: part(value.name),
+      message: part(value.message),
+      cause: part(value.cause),
+      errors: isAggregate ? part(value.errors) : undefined,
+    }
+    for (const [name, one] of Object.entries(parts)) {
+      // The decoder would take a name such as `toString` for that of a class, and make `{}` of an error that is within its own cause.
+      const isField =
+        typeof one === 'object' ? this.repeated?.has(copy) : name === 'name' && String(one) in Object.prototype
+      if (isField === true) this.fields.push([copy, name, one])
+      else copy[name] = one
+    }
     return copy
   }
 

@@ -121,6 +121,14 @@ for (const [place, encode] of Object.entries(ENCODERS)) {
     t.notThrows(() => fc.assert(property, { numRuns: 500 }))
   })
 
+  test(`in ${place}, an error that is within its own cause stays an error`, t => {
+    const cause: { error?: Error } = {}
+    cause.error = new AggregateError([cause], 'no', { cause })
+    const error = decodeValue(encode(cause.error, LIMITS)) as AggregateError
+    t.deepEqual([error instanceof AggregateError, error.message, error.errors[0] === error.cause], [true, 'no', true])
+    t.is((error.cause as typeof cause).error, error)
+  })
+
   test(`in ${place}, an error keeps any name, and what could not be read is refused`, t => {
     for (const name of NAMES) {
       const error = decodeValue(encode(Object.assign(new Error('no'), { name }), LIMITS)) as Error
