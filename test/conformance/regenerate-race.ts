@@ -118,7 +118,7 @@ function deafTo(...kinds: string[]): ClusterOptions {
 const WITHOUT_NOTICES = deafTo('ended', 'gone')
 
 interface Shop {
-  /** The option of `login`. */
+  /** The option of `login`. Default: `true`. */
   keep?: readonly string[]
   readonly group: Group
   readonly ports: readonly [number, number, number]
@@ -786,7 +786,7 @@ async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) 
     rename: async session => void (await session.changeId()),
     async confirm(session) {
       Object.assign(session, { user: 'ann', note: ' (confirmed)' })
-      await session.login('ann', { keep: shop.keep })
+      await session.login('ann', { keep: shop.keep ?? true })
       if (shop.keep) Object.assign(session, { user: 'ann', note: ' (confirmed)' })
     },
     async 'rename-and-confirm'(session) {
@@ -794,7 +794,7 @@ async function openShop(group: Group, mount: (cluster: Cluster, handle: Handle) 
       Object.assign(session, { user: 'ann', note: ' (confirmed)' })
     },
     async enter(session) {
-      await session.login('eve', { keep: shop.keep })
+      await session.login('eve', { keep: shop.keep ?? true })
       session.user = 'eve'
     },
     async switch(session, _cluster, request, between) {

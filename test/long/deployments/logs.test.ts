@@ -46,7 +46,7 @@ test.serial('a logger gets the warnings of the process in place of stderr, until
 test.serial('a logger that throws does not hide a warning, and what is no logger is refused', async t => {
   const warnings = processWarnings(t)
   const fail = sinon.stub().throws()
-  await createChannel({ logger: { info: fail, warn: fail, error: fail } }).stop()
+  await createChannel({ logger: { info: fail, warn: fail, error: fail }, secret: false }).stop()
   warn('TRIBELINE_DISK', 'full')
   t.deepEqual(warnings, ['TRIBELINE_DISK'])
   for (const logger of [null, true, fail, { warn: fail }])
@@ -63,7 +63,7 @@ test.serial('winston and its children get the message and the fields', async t =
   })
   const parent = winston.createLogger({ transports: new winston.transports.Stream({ stream }) })
   for (const logger of [parent, parent.child({ part: 'sessions' })]) {
-    await createChannel({ logger }).stop()
+    await createChannel({ logger, secret: false }).stop()
     for (const level of ['info', 'warn', 'error'] as const) {
       Log.ofProcess?.write(level, 'CODE', 'fe80::1%docker0 is gone', { peers: 2 })
       t.like(records.pop(), { level, code: 'CODE', message: 'fe80::1%docker0 is gone', peers: 2 })
@@ -73,7 +73,7 @@ test.serial('winston and its children get the message and the fields', async t =
 
 test.serial('the Logger of NestJS prints one line for each record, with its context', async t => {
   NestLogger.overrideLogger(new ConsoleLogger({ colors: false }))
-  await createChannel({ logger: new NestLogger('sessions') }).stop()
+  await createChannel({ logger: new NestLogger('sessions'), secret: false }).stop()
   const lines: string[] = []
   const stubs = [process.stdout, process.stderr].map(stream =>
     sinon.stub(stream, 'write').callsFake(line => lines.push(String(line)) > 0),
@@ -88,7 +88,7 @@ test.serial('the Logger of NestJS prints one line for each record, with its cont
 
 test.serial('a logger gets the warnings of another copy of the library', async t => {
   const { logger, records } = pino()
-  await createChannel({ logger }).stop()
+  await createChannel({ logger, secret: false }).stop()
   libraryCopy<{ warn: typeof warn }>('base/warnings.js').warn('TRIBELINE_DISK', 'full')
   t.like(records, [{ code: 'TRIBELINE_DISK' }])
 })
@@ -112,10 +112,9 @@ test.serial('a secret with shell syntax gets a warning that does not show it', a
     ['"a generated pa$(w0rd)x', []],
     [readSecrets(`"${list}"`), ['quotes']],
     [readSecrets(`'${list}',the next secret in the list`), ['quotes']],
-    [readSecrets('$(cat /run/RnJlc2h)'), ['unexpanded']],
-    [readSecrets(variable('SECRET:-RnJlc2h')), ['unexpanded']],
+    [readSecrets(`$(cat /run/RnJlc2h),${list}`), ['unexpanded']],
+    [[variable('SECRET:-RnJlc2h'), list], ['unexpanded']],
     [readSecrets(`${variable('CLUSTER_SECRET')},${list}`), ['unexpanded']],
-    [variable('CLUSTER_SECRET'), ['unexpanded']],
   ]
   for (const [secret, expected] of cases) {
     const { logger, records } = pino()

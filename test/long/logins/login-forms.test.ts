@@ -522,7 +522,7 @@ for (const adapter of adapters) {
 }
 
 for (const mount of allMounts.filter(({ hasStore }) => hasStore)) {
-  test(`${mount.name}: a touch extends a session that has just timed out, but not after a logout`, async t => {
+  test(`${mount.name}: a touch revives no session that has just timed out, and a logout ends it at once`, async t => {
     const group = await SET_UPS[0]!.start(t, { replication: { expirySlackMs: 20_000 } })
     const [cluster] = group.web
     const port = await mount.serve(t, { cluster })
@@ -534,7 +534,7 @@ for (const mount of allMounts.filter(({ hasStore }) => hasStore)) {
       await group.elapse(10_000)
       await group.settled(browser.get(path))
       view.touch()
-      t.is(cluster.sessions.find(view.id) === undefined, path === '/end', path)
+      t.deepEqual([cluster.sessions.find(view.id), view.signal.aborted], [undefined, path === '/end'], path)
     }
   })
 }

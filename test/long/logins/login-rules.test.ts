@@ -35,7 +35,8 @@ acrossSetUps(test, SET_UPS, (test, setUp) => {
         [['cart'], ['cart', 1_800]],
         [false, ['', 1_800]],
         [true, ['cart,isAdmin', 86_400]],
-        [undefined, ['cart,isAdmin', 86_400]],
+        ['cart', ['cart', 1_800]],
+        [undefined, ['', 1_800]],
       ] as const) {
         const jar = newJar()
         await site.visit(jar, logInAdmin)

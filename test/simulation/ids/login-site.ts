@@ -63,7 +63,7 @@ export function loginSite(cluster: Cluster, mount: Mount, sleep: (ms: number) =>
       logout: () => (isOwn ? request.session.logout() : Object.assign(request, { session: null })),
       message: () => beginWith({ cart: 'logged out' }),
       passport: () => beginWith({ user, privileges: login }),
-      login: () => Object.assign(request.session, { user, privileges: login }).login(user),
+      login: () => Object.assign(request.session, { user, privileges: login }).login(user, { keep: true }),
       async loginAnew() {
         const { session } = request
         await session.login(user, { keep: ['cart'] })
