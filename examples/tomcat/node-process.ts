@@ -1,10 +1,12 @@
 import { randomBytes } from 'node:crypto'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../demo/free-port.js'
+import { AJP_SECRET } from '../demo/protocol.js'
 import { ServerProcess } from './server-process.js'
 
 const PROGRAM = fileURLToPath(new URL('../../../examples/tomcat/server.mjs', import.meta.url))
 const ENV = {
+  AJP_SECRET,
   CLUSTER_GROUP: `shop-${randomBytes(6).toString('hex')}`,
   CLUSTER_SECRET: randomBytes(32).toString('base64'),
 }

@@ -2,6 +2,7 @@
  * A Node server that shares its sessions with the application /shop of a Tomcat cluster. `npm run demo:tomcat` starts it.
  * Install: npm install ./tribeline-*.tgz express
  * Set CLUSTER_SECRET for all Node servers to the same output of "openssl rand -base64 32".
+ * For Apache's mod_jk, set AJP_SECRET to the secret in workers.properties.
  * Start: node server.mjs conf/server.xml node1 3000 8010 4400
  */
 import express from 'express'
@@ -51,7 +52,8 @@ app.all('/shop/node/:action', async (req, res) => {
 })
 
 // For Apache's mod_jk, which can send /shop/node/* here and the rest to Tomcat.
-await createAjpServer(app, { port: Number(ajpPort) })
+const { AJP_SECRET } = process.env
+if (AJP_SECRET) await createAjpServer(app, { port: Number(ajpPort), secret: AJP_SECRET })
 const server = app.listen(Number(httpPort), '127.0.0.1')
 server.on('listening', () => console.log(`${name}: http://127.0.0.1:${httpPort}/shop/node/count`))
 

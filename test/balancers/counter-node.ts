@@ -9,6 +9,7 @@ import {
 } from 'tribeline'
 import { createAjpServer } from 'tribeline/ajp'
 import { type CookieRouting, SessionHttpStats } from 'tribeline/http'
+import { AJP_SECRET } from '../../examples/demo/protocol.js'
 import type { Timer } from '../../lib/base/runtime/runtime.js'
 import { type Count, counterServer, type LibraryName } from './counter-libraries.js'
 
@@ -91,7 +92,7 @@ async function main(config: CounterNodeConfig): Promise<void> {
   // Longer than any balancer keeps a connection, so that none is closed under a request.
   server.keepAliveTimeout = 65_000
   const httpPort = await listen(server, config.httpPort)
-  const port = config.speaksAjp ? (await createAjpServer(server, { port: 0 })).port : httpPort
+  const port = config.speaksAjp ? (await createAjpServer(server, { port: 0, secret: AJP_SECRET })).port : httpPort
   process.on('message', (order: CounterNodeOrder) => {
     if (order === 'slow') setInterval(() => spin(BUSY_MS), PERIOD_MS)
     else tell({ type: 'stats', stats, rebalance: cluster.rebalancer?.stats() })
@@ -108,7 +109,7 @@ async function main(config: CounterNodeConfig): Promise<void> {
 async function whereabouts({ name, others, isPartitioned, redisPort }: CounterNodeConfig): Promise<SessionsOptions> {
   if (redisPort !== undefined) {
     const [{ createClient }, { redisHome }] = await Promise.all([import('redis'), import('tribeline/redis')])
-    return { home: redisHome({ client: createClient({ url: `redis://127.0.0.1:${redisPort}` }) }) }
+    return { home: redisHome({ client: createClient({ url: `redis://127.0.0.1:${redisPort}` }), prefix: 'tl:' }) }
   }
   if (isPartitioned !== true) return {}
   const last = 'abcdefgh'[others]

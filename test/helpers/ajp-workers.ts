@@ -12,6 +12,6 @@ if (cluster.isPrimary) {
   cluster.fork()
   process.on('disconnect', () => process.exit(0))
 } else {
-  const ajp = await createAjpServer((_req, res) => res.end(`worker ${cluster.worker?.id}`), { port: 0 })
+  const ajp = await createAjpServer((_req, res) => res.end(`worker ${cluster.worker?.id}`), { port: 0, secret: false })
   process.send?.(ajp.port)
 }

@@ -30,9 +30,9 @@ const CONTENT_LENGTH = 8
 async function serve(
   t: ExecutionContext,
   target: RequestListener | Server,
-  options: AjpServerOptions = {},
+  options: Partial<AjpServerOptions> = {},
 ): Promise<{ ajp: AjpServer; port: number; connect(): Promise<AjpClient> }> {
-  const ajp = await createAjpServer(target, { port: 0, ...options })
+  const ajp = await createAjpServer(target, { port: 0, secret: false, ...options })
   t.teardown(() => {
     const closed = ajp.close()
     ajp.closeAllConnections()
@@ -682,7 +682,7 @@ test('a planned stop finishes requests under way, answers accepted pings, and ta
 test('a planned stop does not wait for a web server that looks at its idle connections late', async t => {
   const clock = new VirtualClock()
   const target: RequestListener = (_req, res) => res.end('ok')
-  const ajp = await createAjpServer(target, { port: 0 }, { clock, network: createNodeRuntime().network })
+  const ajp = await createAjpServer(target, { port: 0, secret: false }, { clock, network: createNodeRuntime().network })
   const socket = connect({ port: ajp.port, host: '127.0.0.1', allowHalfOpen: true })
   t.teardown(() => socket.destroy())
   socket.write(packet(forwardRequest()))
@@ -718,7 +718,7 @@ test('a connection is closed if the web server is silent for too long, but not i
     } else if (req.url === '/large') res.end(Buffer.alloc(16 << 20))
     else req.resume().on('end', () => res.end('ok'))
   }
-  const ajp = await createAjpServer(target, { port: 0, idleTimeoutMs: 1_000 }, { clock, network })
+  const ajp = await createAjpServer(target, { port: 0, secret: false, idleTimeoutMs: 1_000 }, { clock, network })
   t.teardown(() => ajp.closeAllConnections())
   const open = async (): Promise<AjpClient> => {
     const client = await AjpClient.connect(ajp.port)
@@ -812,7 +812,7 @@ test('a request that takes too long can be cut off', async t => {
 test('listening on a taken port is an error', async t => {
   const { port } = await serve(t, (_req, res) => res.end())
   await t.throwsAsync(
-    createAjpServer(() => {}, { port }),
+    createAjpServer(() => {}, { port, secret: false }),
     { instanceOf: ListenError },
   )
 })

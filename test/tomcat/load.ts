@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { freePort } from '../../examples/demo/free-port.js'
+import { AJP_SECRET } from '../../examples/demo/protocol.js'
 import { NodeProcess } from '../../examples/tomcat/node-process.js'
 import type { ServerProcess } from '../../examples/tomcat/server-process.js'
 import { multicastXml, senderXml, TomcatProcess, TRIBES } from '../../examples/tomcat/tomcat-process.js'
@@ -28,9 +29,13 @@ function front(servers: readonly ServerProcess[]): Balancer {
       line => `worker.${kind}.${line}`,
     ),
   )
-  const template = ['type=ajp13', 'ping_mode=A', 'reply_timeout=60000', 'recovery_options=23'].map(
-    line => `worker.template.${line}`,
-  )
+  const template = [
+    'type=ajp13',
+    `secret=${AJP_SECRET}`,
+    'ping_mode=A',
+    'reply_timeout=60000',
+    'recovery_options=23',
+  ].map(line => `worker.template.${line}`)
   const properties = ['worker.list=java,node', 'worker.maintain=1', ...template, ...workers, ...kinds]
   return {
     ...modJk,

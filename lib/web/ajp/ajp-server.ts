@@ -14,15 +14,16 @@ const PROMISE_MS = 1_000
 
 /** Options of {@link createAjpServer}. */
 export interface AjpServerOptions {
-  /** Address on which the server listens. Default `127.0.0.1`. Addresses that other hosts can reach need a `secret`. */
+  /** Address on which the server listens. Default `127.0.0.1`. */
   readonly host?: string
   /** Port on which the server listens, 0 to 65,535; 0: any free port. Default 8009, as in Tomcat. */
   readonly port?: number
   /**
-   * Secret that every request must contain (mod_jk: `worker.<name>.secret`). Default: none. AJP believes what the web
-   * server says about the client and its user, so only the web server may connect (CVE-2020-1938).
+   * Secret that every request must contain (mod_jk: `worker.<name>.secret`). AJP believes what the web server says about the
+   * client and its user, so only the web server may connect (CVE-2020-1938). `false` trusts every process of this host, and needs a
+   * loopback address as `host`.
    */
-  readonly secret?: string
+  readonly secret: string | false
   /** Largest packet in bytes, 8,192 to 65,536 (mod_jk: `max_packet_size`). Headers must fit into one. Default 8,192. */
   readonly packetSize?: number
   /** How many connections may be open, 1 to 65,536. Further ones are closed at once. Default 1,024. */
@@ -51,7 +52,11 @@ type ResolvedOptions = Required<Omit<AjpServerOptions, 'allowedRequestAttributes
 const RULES: RulesOf<ResolvedOptions> = {
   host: text('127.0.0.1', /^[\w.:%-]{1,255}$/, 'an IP address or a host name'),
   port: portNumber(8_009, 0),
-  secret: custom('', 'a text that is not empty', value => typeof value === 'string' && value !== ''),
+  secret: custom<string | false>(
+    '',
+    'a text that is not empty, or false',
+    value => value === false || (typeof value === 'string' && value !== ''),
+  ),
   packetSize: wholeNumber(8_192, 8_192, 65_536),
   maxConnections: wholeNumber(1_024, 1, 65_536),
   idleTimeoutMs: wholeNumber(600_000, 0, 86_400_000),
@@ -184,8 +189,7 @@ export class AjpServer {
  *
  * Resolves when it listens. It keeps the process alive until it is closed. Workers of a `node:cluster` share the port.
  *
- * @throws {InvalidOptionError} if an option is unknown or has a wrong value, or if other hosts can reach `host` and
- *   there is no `secret`
+ * @throws {InvalidOptionError} if an option is unknown or has a wrong value, or if there is no `secret`
  * @throws {ListenError} if the server cannot listen on this address and port
  *
  * @example
@@ -193,22 +197,25 @@ export class AjpServer {
  * import express from 'express'
  * import { createAjpServer } from 'tribeline/ajp'
  *
- * const server = await createAjpServer(express(), { host: '127.0.0.1', port: 8009 })
+ * const server = await createAjpServer(express(), { port: 8009, secret })
  * ```
  */
 export async function createAjpServer(
   target: Server | RequestListener,
-  options: AjpServerOptions = {},
+  options: AjpServerOptions,
   runtime: Pick<Runtime, 'clock' | 'network'> = createNodeRuntime(),
 ): Promise<AjpServer> {
-  checkNames(options, [...Object.keys(RULES), 'allowedRequestAttributes'])
-  const { allowedRequestAttributes, ...given } = options
+  checkNames(options ?? {}, [...Object.keys(RULES), 'allowedRequestAttributes'])
+  const { allowedRequestAttributes, ...given } = options ?? {}
   const { host, port, secret, packetSize, ...limits } = resolve<ResolvedOptions>(RULES, given)
   if (allowedRequestAttributes !== undefined && !(allowedRequestAttributes instanceof RegExp)) {
     throw new InvalidOptionError('allowedRequestAttributes', 'a regular expression', allowedRequestAttributes)
   }
-  if (secret === '' && !isLoopback(host)) {
-    throw new InvalidOptionError('secret', `set when host is not this host's own (here ${host})`, undefined)
+  if (secret === '' || (secret === false && !isLoopback(host))) {
+    const expected =
+      'the secret that the web server sends (mod_jk: worker.<name>.secret), because whoever can connect could claim to be any user. ' +
+      'On a loopback address, secret: false trusts every process of this host'
+    throw new InvalidOptionError('secret', expected, given.secret)
   }
   const server = new AjpServer(
     {
@@ -237,8 +244,8 @@ function wholeName(pattern: RegExp | undefined): RegExp | undefined {
 }
 
 /** Compares digests, so that neither the length nor the time reveals anything about the secret. */
-function secretCheck(secret: string): (given: string | undefined) => boolean {
-  if (secret === '') return () => true
+function secretCheck(secret: string | false): (given: string | undefined) => boolean {
+  if (secret === false) return () => true
   const digest = (value: string): Buffer => createHash('sha256').update(value).digest()
   const expected = digest(secret)
   return given => given !== undefined && timingSafeEqual(digest(given), expected)
