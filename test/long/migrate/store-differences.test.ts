@@ -247,14 +247,8 @@ test('longerTimeout names the option that keeps the timeout of the old store', t
     [{ options: { ttl: 3_600 } }, { ttl: 86_400 }, undefined, 'maxInactiveInterval: 3600'],
     [{ options: { expiration: 60_000 } }, { ttl: 86_400 }, undefined, 'maxInactiveInterval: 60'],
     [{ ttl: () => 60 }, {}, MONTH, 'maxInactiveInterval: SECONDS'],
-    [{ disableTouch: true }, {}, MONTH, 'passive: true'],
-    [{ disableTouch: true }, { hasPassive: true }, MONTH, undefined],
   ] as const) {
-    const text = longerTimeout(
-      settings as never,
-      { ttl: undefined, maxInactiveInterval: undefined, hasPassive: false, ...own },
-      maxAge,
-    )
+    const text = longerTimeout(settings, { ttl: undefined, maxInactiveInterval: undefined, ...own }, maxAge)
     t.is(text && /set (\w+: \w+)/.exec(text)?.[1], expected)
   }
 })

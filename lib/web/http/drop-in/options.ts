@@ -75,7 +75,7 @@ export function checkExpressOptions(options: ExpressSessionOptions): void {
   if (options.prefix && options.signOn) throw new InvalidOptionError('prefix', 'left out with signOn', options.prefix)
   const { cookie, migrate, secret, signOn, ttl } = options
   if (migrate === undefined) return
-  checkMigrate(migrate)
+  checkMigrate(migrate, options)
   if (signOn) throw new InvalidOptionError('signOn', 'left out until migrate is removed', true)
   if (ttl === undefined && typeof cookie !== 'function' && !cookie?.maxAge) throw missingLifetime()
   if (secret === undefined)

@@ -101,7 +101,7 @@ export class Migration implements RunningMigration {
     return view
   }
 
-  /** Warns once if sessions with such a cookie would last longer than in the old store. */
+  /** Warns once if sessions with such a cookie may last longer than in the old store. */
   checkTimeouts(maxAgeMs: number | null | undefined): void {
     if (this.#hasCheckedTimeouts) return
     this.#hasCheckedTimeouts = true

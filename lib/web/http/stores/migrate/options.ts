@@ -1,5 +1,6 @@
 import { InvalidOptionError } from '../../../../base/errors.js'
 import { checkNames } from '../../../../base/options.js'
+import { type GivenTimeouts, refuseLongerTimeout } from './timeouts.js'
 
 /** A store for express-session, such as that of connect-redis or connect-pg-simple. */
 export interface ExpressSessionStore {
@@ -25,7 +26,7 @@ export interface MigrateOptions {
 }
 
 /** Throws an InvalidOptionError. No message shows the store, which may hold a password. */
-export function checkMigrate(migrate: MigrateOptions | undefined): void {
+export function checkMigrate(migrate: MigrateOptions | undefined, own: GivenTimeouts): void {
   if (migrate === undefined) return
   const store = migrate?.store
   if (![store?.get, store?.set, store?.destroy].every(method => typeof method === 'function'))
@@ -40,6 +41,7 @@ export function checkMigrate(migrate: MigrateOptions | undefined): void {
       typeof migrate.ids,
     )
   checkNames(migrate, ['store', 'read', 'ids'], 'migrate.')
+  refuseLongerTimeout(store, own)
 }
 
 /** The default lifetime of the cluster is shorter than that of other stores, so it would log users out early. */

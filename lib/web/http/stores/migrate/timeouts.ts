@@ -1,4 +1,4 @@
-import type { ExpressSessionStore } from './options.js'
+import { InvalidOptionError } from '../../../../base/errors.js'
 
 /** Stores have these lifetimes by default, in seconds, and use them only for cookies without an expiry. */
 const DEFAULTS = [3_600, 86_400, 1_209_600]
@@ -7,8 +7,14 @@ const DEFAULTS = [3_600, 86_400, 1_209_600]
 export interface OwnTimeouts {
   readonly ttl: number | undefined
   readonly maxInactiveInterval: number | undefined
-  /** Whether the application has the option `passive`. */
-  readonly hasPassive: boolean
+}
+
+/** The options of the middleware or the store, as the application has written them. A store knows neither `cookie` nor `resave`. */
+export interface GivenTimeouts extends Partial<OwnTimeouts> {
+  readonly maxLifetime?: number | undefined
+  readonly passive?: unknown
+  readonly resave?: boolean | undefined
+  readonly cookie?: unknown
 }
 
 interface Settings {
@@ -17,16 +23,35 @@ interface Settings {
   readonly disableTouch?: unknown
 }
 
-/** Says why sessions would last longer than in the old store, and what keeps their timeout. Undefined if nothing shows that. */
-export function longerTimeout(
-  store: ExpressSessionStore,
-  own: OwnTimeouts,
-  maxAge: number | undefined,
-): string | undefined {
+/** `theirs`: the store's lifetime in seconds, or NaN. */
+function settingsOf(store: object): Settings & { readonly theirs: number } {
   const { options, ...direct } = store as Settings & { readonly options?: Settings }
   const { ttl, expiration, disableTouch }: Settings = { ...options, ...direct }
+  return { ttl, disableTouch, theirs: Number(typeof expiration === 'number' ? expiration / 1_000 : ttl) }
+}
+
+/** Throws an InvalidOptionError if sessions would certainly last longer than in the old store. */
+export function refuseLongerTimeout(store: object, own: GivenTimeouts): void {
+  const { theirs, disableTouch } = settingsOf(store)
+  const isLonger = (seconds = 0): boolean => seconds <= 0 || seconds > theirs + 1
+  // With `resave`, each request has written its session, and thereby extended it.
+  if (disableTouch === true && !own.passive && own.resave !== true) {
+    const expected =
+      'true with migrate, because reads extend no session in the old store. If they should, remove its disableTouch'
+    throw new InvalidOptionError('passive', expected, own.passive)
+  }
+  // Stores differ in whether their lifetime also limits a cookie with a `maxAge`.
+  if (own.ttl === undefined || Object(own.cookie).maxAge || !(theirs > 0)) return
+  if ([own.ttl, own.maxInactiveInterval, own.maxLifetime].every(isLonger)) {
+    const expected = `at most ${theirs} with migrate, as in the old store. For longer sessions, raise that store's timeout too`
+    throw new InvalidOptionError('ttl', expected, own.ttl)
+  }
+}
+
+/** Says why sessions may last longer than in the old store, and what keeps their timeout. Undefined if nothing shows that. */
+export function longerTimeout(store: object, own: OwnTimeouts, maxAge: number | undefined): string | undefined {
+  const { ttl, theirs } = settingsOf(store)
   const ours = Math.min(maxAge ?? own.ttl ?? 0, own.maxInactiveInterval ?? Infinity)
-  const theirs = Number(typeof expiration === 'number' ? expiration / 1_000 : ttl)
   const isShorter = (seconds: number | undefined = 0): boolean => seconds > 0 && seconds + 1 < ours
   const keep = (seconds: number | string): string =>
     `Idle sessions will last ${ours} s. If the old store ends them sooner, set maxInactiveInterval: ${seconds} beside migrate`
@@ -36,7 +61,5 @@ export function longerTimeout(
     return `The old store has a ttl of ${theirs} s. ${keep(theirs)}`
   if (typeof ttl === 'function' && own.maxInactiveInterval === undefined)
     return `The old store has a ttl function. ${keep('SECONDS')}`
-  if (disableTouch === true && !own.hasPassive)
-    return 'The old store has disableTouch, but here reads extend a session. To keep its timeout, set passive: true beside migrate'
   return undefined
 }
