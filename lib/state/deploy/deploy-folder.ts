@@ -86,7 +86,7 @@ export class DeployFolder {
   async #receive(manifest: Manifest, pieces: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
     const wrong = (): Error => new DeployRefusedError('its content is not the one that was signed')
     await this.#checkRoom(manifest.size)
-    const file = await open(this.#temporary, 'w', manifest.executable ? 0o777 : 0o666)
+    const file = await open(this.#temporary, 'w', (manifest.executable ? 0o777 : 0o666) & ~(manifest.umask ?? 0))
     try {
       const { sha256 } = await measure(pieces, async (piece, size) => {
         signal.throwIfAborted()

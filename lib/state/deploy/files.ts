@@ -31,6 +31,12 @@ export async function isExecutable(path: string): Promise<boolean> {
   return ((await stat(path)).mode & 0o100) !== 0
 }
 
+/** Withholds all permissions from the group, and from others, if they may not read this file. */
+export async function umaskOf(path: string): Promise<number> {
+  const { mode } = await stat(path)
+  return (mode & 0o040 ? 0 : 0o070) | (mode & 0o004 ? 0 : 0o007)
+}
+
 /** Size and hash of a content. `each` gets its pieces, with the size so far. */
 export async function measure(
   pieces: AsyncIterable<Uint8Array>,

@@ -19,6 +19,11 @@ export interface Manifest {
   readonly sha256: string
   /** Set if the file can be run as a program. */
   readonly executable?: true
+  /**
+   * The permissions that the copies withhold from the group and from others. It is not signed, because earlier releases could not
+   * verify the file then. Whoever could change it can also read the file.
+   */
+  readonly umask?: number
   /** Ed25519, in base64. */
   readonly signature: string
 }
@@ -41,7 +46,7 @@ export function isFileName(name: unknown): name is string {
 
 /** Checks the form, but not the signature. Throws a DeployRefusedError. */
 export function manifestOf(value: unknown): Manifest {
-  const { name, version, size, sha256, executable, signature } = isBlock(value)
+  const { name, version, size, sha256, executable, umask, signature } = isBlock(value)
     ? value
     : ({} as Record<string, unknown>)
   const isCount = (one: unknown): one is number => Number.isSafeInteger(one) && (one as number) >= 0
@@ -55,7 +60,13 @@ export function manifestOf(value: unknown): Manifest {
     throw new DeployRefusedError('its signature is damaged')
   }
   if (!isFileName(name)) throw new DeployRefusedError(`its name must be ${NAMES}`)
-  return { name, version, size, sha256, ...(executable === true && { executable }), signature }
+  const manifest: Manifest = { name, version, size, sha256, ...(executable === true && { executable }), signature }
+  return withUmask(manifest, isCount(umask) ? umask & 0o077 : 0)
+}
+
+/** Withholds these permissions too. */
+export function withUmask(manifest: Manifest, umask: number): Manifest {
+  return umask === 0 ? manifest : { ...manifest, umask: umask | (manifest.umask ?? 0) }
 }
 
 /** Adds the signature. */

@@ -3,9 +3,9 @@ import { basename, dirname } from 'node:path'
 import { InvalidOptionError } from '../../base/errors.js'
 import { accepted, checkNames, flag, wholeNumber } from '../../base/options.js'
 import { createNodeRuntime } from '../../base/runtime/node-runtime.js'
-import { isExecutable, measure, piecesOf, writeManifest } from './files.js'
+import { isExecutable, measure, piecesOf, umaskOf, writeManifest } from './files.js'
 import { type DeployKey, keysOf } from './keys.js'
-import { isFileName, NAMES, signed } from './manifest.js'
+import { isFileName, NAMES, signed, withUmask } from './manifest.js'
 
 /** Options of {@link signFile}. */
 export interface SignOptions {
@@ -34,5 +34,6 @@ export async function signFile(
   const [key] = keysOf(options.privateKey, 'private', 'privateKey') as [KeyObject]
   const content = remove ? { size: 0, sha256: '' } : await measure(piecesOf(file))
   const mode = !remove && (await isExecutable(file)) && { executable: true as const }
-  return { path: await writeManifest(dirname(file), signed({ name, version, ...content, ...mode }, key)), version }
+  const manifest = withUmask(signed({ name, version, ...content, ...mode }, key), remove ? 0 : await umaskOf(file))
+  return { path: await writeManifest(dirname(file), manifest), version }
 }

@@ -1,7 +1,7 @@
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { measure, piecesOf, readManifest } from './files.js'
-import { DeployRefusedError, SUFFIX } from './manifest.js'
+import { measure, piecesOf, readManifest, umaskOf } from './files.js'
+import { DeployRefusedError, SUFFIX, withUmask } from './manifest.js'
 import type { Offer } from './offer.js'
 
 /** Polls `watchDir`, because network file systems and container volumes send no events. */
@@ -31,7 +31,8 @@ export class WatchedFolder {
         manifest: async () => {
           if (!files.has(name + SUFFIX))
             throw new DeployRefusedError(`it has no ${SUFFIX} file. The command "tribeline sign" makes one`)
-          return await readManifest(this.#folder, name)
+          const manifest = await readManifest(this.#folder, name)
+          return files.has(name) ? withUmask(manifest, await umaskOf(join(this.#folder, name))) : manifest
         },
         unchanged: async ({ sha256 }) => {
           if (sha256 === '') return

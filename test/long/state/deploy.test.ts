@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { createHash, generateKeyPairSync, randomBytes } from 'node:crypto'
+import { createHash, generateKeyPairSync, randomBytes, sign } from 'node:crypto'
 import { once } from 'node:events'
 import {
   chmodSync,
@@ -21,6 +21,7 @@ import { AdminService } from '../../../lib/admin/index.js'
 import { type SignOptions, signFile, startDeployer } from '../../../lib/state/deploy/index.js'
 import { signed } from '../../../lib/state/deploy/manifest.js'
 import { loopbackGroup, until } from '../../helpers/loopback-cluster.js'
+import { testWith } from '../../helpers/platform.js'
 
 const { publicKey, privateKey } = generateKeyPairSync('ed25519')
 const stranger = generateKeyPairSync('ed25519')
@@ -200,3 +201,68 @@ test('the command signs, and a start repairs a changed file but not a damaged ve
   writeFileSync(join(deployDir, '.tribeline/app.sig'), '')
   await t.throwsAsync(startDeployer(options), { code: 'DEPLOY_DAMAGED' })
 })
+
+const modeOf = (...path: string[]): number => statSync(join(...path)).mode & 0o777
+
+testWith('file modes')(
+  'a file is readable only for those who could read it when it was signed, and in watchDir',
+  async t => {
+    const { root, start } = farm(t)
+    const [a, b] = await Promise.all([start('a'), start('b')])
+    writeFileSync(join(root, 'usual'), '')
+    const usual = modeOf(root, 'usual')
+    const files = [
+      ['key', 0o600, 0o600, usual & 0o700],
+      ['signed-private', 0o600, 0o644, usual & 0o700],
+      ['watched-private', 0o644, 0o600, usual & 0o700],
+      ['for-group', 0o640, 0o640, usual & 0o770],
+      ['script', 0o700, 0o700, 0o700],
+      ['public', 0o644, 0o644, usual],
+    ] as const
+    for (const [name, atSigning, watched] of files) {
+      const path = join(root, name)
+      writeFileSync(path, name)
+      chmodSync(path, atSigning)
+      await signFile(path, { privateKey, version: 1 })
+      chmodSync(path, watched)
+      for (const one of [name, `${name}.sig`]) renameSync(join(root, one), join(a.watchDir, one))
+    }
+    await until(() => b.deployer.files.length === files.length)
+    await Promise.all([a.cluster.leave(), b.cluster.leave()])
+    await start('b')
+    const c = await start('c')
+    await until(() => c.deployer.files.length === files.length)
+    for (const { deployDir } of [a, b, c])
+      for (const [name, , , expected] of files) t.is(modeOf(deployDir, name), expected, `${deployDir} ${name}`)
+  },
+)
+
+testWith('file modes')(
+  'a private file has the signature of earlier releases, whose offers do not make it public',
+  async t => {
+    const { start, joinGroup } = farm(t)
+    const content = { name: 'key', version: 1, size: 4, sha256: createHash('sha256').update('good').digest('hex') }
+    const signature = sign(
+      null,
+      Buffer.from(JSON.stringify(['tribeline deploy 1', ...Object.values(content)])),
+      privateKey,
+    )
+    const earlier = { ...content, signature: signature.toString('base64') }
+    const a = await start('a')
+    writeFileSync(join(a.watchDir, 'key'), 'good', { mode: 0o600 })
+    writeFileSync(join(a.watchDir, 'key.sig'), JSON.stringify(earlier))
+    await a.sees(/^deployed key/)
+    t.is(modeOf(a.deployDir, 'key'), 0o600)
+    const stored = JSON.parse(readFileSync(join(a.deployDir, '.tribeline', 'key.sig'), 'utf8'))
+    t.deepEqual(stored, { ...earlier, umask: 0o077 })
+    await a.cluster.leave()
+
+    const old = await joinGroup('old')
+    old.channel.rpc('~deploy', request =>
+      String(request).startsWith('list') ? [earlier, stored] : Buffer.from('good'),
+    )
+    const b = await start('b')
+    await b.sees(/^deployed key/)
+    t.is(modeOf(b.deployDir, 'key'), 0o600)
+  },
+)
