@@ -95,6 +95,11 @@ export function checkedRequest<Name extends QuestionName>(name: Name, fields: un
   return checked as AdminQuestions[Name]['ask']
 }
 
+/** The prefix of a query, without the final dots of a listed id. */
+export function idPrefixOf({ idPrefix = '' }: SessionQuery): string {
+  return idPrefix.trim().replace(/(…|\.{3})$/, '')
+}
+
 /** How many sessions a query lists at most. */
 export function limitOf({ limit = LIMIT, attributes }: SessionQuery): number {
   return Math.min(limit, attributes === true ? WITH_ATTRIBUTES_MAX : LIMIT_MAX)

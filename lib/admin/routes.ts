@@ -1,17 +1,18 @@
 import { accepted, wholeNumber } from '../base/options.js'
 import { checkOrigin, RefusedRequest, type RequestContent, readJson } from './admin-request.js'
-import type { AdminService } from './admin-service.js'
+import type { AdminService, SessionList } from './admin-service.js'
 import { deleteKeys, findKeys, type GivenName, readKey } from './keys/key-admin.js'
 import type { KeyFilter } from './keys/key-requests.js'
 import { type MetricsOptions, metricsText } from './metrics.js'
 import { type PageFile, pageFile } from './page-files.js'
-import { checkedRequest } from './request-rules.js'
+import { checkedRequest, idPrefixOf } from './request-rules.js'
 import type { SessionQuery } from './requests.js'
+import { SHOWN_MAX } from './session-search.js'
 
 /**
  * What a request may do. `read`: see members, metrics, events and sessions without their values. `attributes`: also see what
- * is in sessions. `keys`: search the keys of maps, counters and presence, and see their values. `act`: end sessions, log out users,
- * drain members, and together with `keys` delete keys.
+ * is in sessions, and search by more of an id than is shown, which can reveal it. `keys`: search the keys of maps, counters and presence,
+ * and see their values. `act`: end sessions, log out users, drain members, and together with `keys` delete keys.
  */
 export type AdminPermission = 'read' | 'attributes' | 'keys' | 'act'
 
@@ -65,8 +66,9 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     permission: 'read',
     run: async ({ service, query, permissions }) => {
       const attributes = query.get('attributes') === 'true'
-      if (attributes && !permissions.includes('attributes')) throw new RefusedRequest(403, 'You may not see attributes')
-      return await service.sessions(sessionQuery(query, attributes))
+      if (permissions.includes('attributes')) return await service.sessions(sessionQuery(query, attributes))
+      if (attributes) throw new RefusedRequest(403, 'You may not see attributes')
+      return await byShownId(service, sessionQuery(query, false))
     },
   },
   'GET /metrics': {
@@ -144,6 +146,22 @@ function withKeys(run: Act, further: AdminPermission = 'keys'): Route {
       return await run(service, await readJson(req, KEYS_BODY_BYTES_MAX))
     },
   }
+}
+
+/**
+ * Searches only by the part of an id that the list shows. Otherwise each search would confirm one more character. The members do not
+ * apply this rule, because they also respond to the commands, and may run an earlier release.
+ */
+async function byShownId(service: AdminService, query: SessionQuery): Promise<SessionList> {
+  const idPrefix = idPrefixOf(query)
+  if (idPrefix.length > SHOWN_MAX)
+    throw new RefusedRequest(
+      403,
+      `Search by at most ${SHOWN_MAX} characters of an id. More need the permission attributes`,
+    )
+  const list = await service.sessions(query)
+  // Less is shown of a short id.
+  return { ...list, sessions: list.sessions.filter(({ id }) => id.slice(0, -1).startsWith(idPrefix)) }
 }
 
 function sessionQuery(query: URLSearchParams, attributes: boolean): SessionQuery {

@@ -23,7 +23,7 @@ const TEXT_MAX = 1_000
 /** Members refuse messages above 1 MiB, unless their option `receiver.maxFrameBytes` says otherwise. */
 const RESPONSE_BYTES_MAX = 500_000
 /** What is shown of an id leaves at least three quarters of it unknown. */
-const SHOWN_MAX = 8
+export const SHOWN_MAX = 8
 /** Listed sessions that an administrator can still end, if their `ref` is a hash. */
 const REFS_MAX = 10_000
 /** A string in the text of `inspect`, with its name. The logins of other products can hold a password in clear text. */

@@ -12,7 +12,7 @@ import { aborted } from './stopping.js'
 const FLAGS = {
   ...CONNECTION_FLAGS,
   'http-port': { value: 'PORT', about: 'Port of the dashboard on 127.0.0.1. Default: any free one' },
-  'read-only': { about: 'The dashboard can end no session, delete no key and drain no member' },
+  'read-only': { about: 'The dashboard shows no values of sessions, and has no actions' },
   keys: { about: 'The dashboard can also search keys, show their values and delete them' },
 } as const
 
@@ -56,9 +56,9 @@ async function serveAdmin(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
 }
 
 function pageOf(channel: Channel, path: string, values: Values<typeof FLAGS>): RequestListener {
-  const permissions: AdminPermission[] = ['read', 'attributes']
+  const permissions: AdminPermission[] = ['read']
   if (values.keys === true) permissions.push('keys')
-  if (values['read-only'] !== true) permissions.push('act')
+  if (values['read-only'] !== true) permissions.push('attributes', 'act')
   const handle = adminHandler(channel, { path, authorize: () => permissions })
   return (req, res) => {
     if (isForThisHost(req)) return handle(req, res)

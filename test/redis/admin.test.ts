@@ -1,6 +1,7 @@
 import test from 'ava'
 import { AdminService } from '../../lib/admin/index.js'
 import { until } from '../helpers/loopback-cluster.js'
+import { hidesIds } from '../helpers/session-ids.js'
 import { redisGroup } from './redis-group.js'
 
 test('an administrator finds and ends sessions that no member has used', async t => {
@@ -81,4 +82,8 @@ test('the list begins with the sessions that were used last, and listing is no u
       [3, 0, 1].map(at => `${ids[at]?.slice(0, 8)}…`),
     )
   }
+})
+
+test('the permission read learns no more of a session id than the list shows', async t => {
+  await hidesIds(t, await (await redisGroup(t)).member('a'))
 })

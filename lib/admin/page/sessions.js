@@ -5,6 +5,8 @@ import { ago, element, isolated, part, placesOf, rowOf, time, visible } from './
 /** @typedef {import('../merged-responses.js').MergedSession} MergedSession */
 
 const ID_LETTERS = 12
+/** The limit without the permission `attributes`. */
+const SHOWN_LETTERS = 8
 
 const form = /** @type {HTMLFormElement} */ (part('find'))
 /** @type {readonly string[]} */
@@ -29,7 +31,7 @@ async function find() {
     String(fields.get('idPrefix'))
       .trim()
       .replace(/^s(:|%3A)/i, '')
-      .slice(0, ID_LETTERS),
+      .slice(0, permissions.includes('attributes') ? ID_LETTERS : SHOWN_LETTERS),
   )
   const given = [...fields].flatMap(([name, value]) => (value === '' ? [] : [[name, String(value)]]))
   const query = new URLSearchParams([['limit', '20'], ...given])

@@ -312,6 +312,8 @@ test.serial('admin serves the page to browsers that ask for this host, at an add
     body: '{"principal":"ann"}',
   })
   t.is(logout.status, 403)
+  for (const query of ['attributes=true', 'idPrefix=123456789'])
+    t.is((await fetch(`${address}api/sessions?${query}`)).status, 403)
   t.not((await fetch(new URL('/', address))).status, 200)
   t.is(await statusFor(address, 'evil.example'), 421)
   admin.signal('SIGINT')
