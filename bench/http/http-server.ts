@@ -275,9 +275,10 @@ async function join(config: HttpServerConfig): Promise<Cluster> {
 
 function sessionsIn(config: HttpServerConfig): SessionsOptions {
   const { home } = config
-  if (home === 'postgres') return { home: postgresHome({ pool: poolOf(config) }) }
+  if (home === 'postgres') return { home: postgresHome({ pool: poolOf(config), table: 'tribeline_sessions' }) }
   if (home === 'backup') return { manager: 'backup' }
-  if (home === 'redis') return { home: redisHome({ client: createClient({ socket: redisAddress(config) }) }) }
+  if (home === 'redis')
+    return { home: redisHome({ client: createClient({ socket: redisAddress(config) }), prefix: 'tl:' }) }
   if (home === undefined) return {}
   const folder = mkdtempSync(path.join(tmpdir(), 'tribeline-bench-'))
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }))

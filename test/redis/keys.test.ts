@@ -35,7 +35,7 @@ for (const [name, clientOf] of Object.entries(prefixed)) {
       t.is((await open(b, 'second'))?.get('n'), 2)
       t.is(await open(a, 'foreign'), undefined)
       await until(() => [a, b].every(one => one.stats().database?.pending === 0))
-      t.deepEqual((await admin.keys('*')).sort(), ['sess:foreign', 'tl:{cond}second', 'tl:{irst}first'])
+      t.deepEqual((await admin.keys('*')).sort(), ['sess:foreign', 'tl:claim', 'tl:{cond}second', 'tl:{irst}first'])
     },
   )
 }

@@ -16,6 +16,7 @@ import { ComingWrites } from './coming-writes.js'
 import { DatabaseIndex } from './database-index.js'
 import { DatabaseStore, type DatabaseStoreDeps } from './database-store.js'
 import type { ReadFormer } from './former-session.js'
+import { GroupClaim } from './group-claim.js'
 import { writerIn } from './write-name.js'
 
 /** The options that all databases have. */
@@ -29,6 +30,8 @@ export const QUEUE_BYTES = 16_777_216
 
 interface DatabaseSettings extends Pick<DatabaseStoreDeps, 'open' | 'cachedSessions' | 'queueBytes'> {
   readonly readFormer: ReadFormer | undefined
+  /** Whether the application has left the prefix or table at its default. */
+  readonly isDefaultPlace?: boolean
 }
 
 /**
@@ -53,6 +56,7 @@ export class DatabaseBackend implements SessionBackend {
       problem: this.#sessions.database.problem,
       pending: this.#sessions.pending,
       isTracked: this.#sessions.activity.isTracked,
+      ...(this.#claim?.conflict !== undefined && { conflict: this.#claim.conflict }),
     }),
   }
   readonly freshness: Freshness
@@ -61,16 +65,19 @@ export class DatabaseBackend implements SessionBackend {
   readonly #clock: Clock
   readonly #replicated: ReplicaScope
   readonly #sessions: DatabaseStore
+  readonly #claim: GroupClaim | undefined
   readonly #absent = new AbsentIds()
 
   constructor(
-    { clock, channel, replicated, sessions, codec, ackTimeoutMs, endedBefore, endedById }: BackendContext,
-    { readFormer, ...settings }: DatabaseSettings,
+    { clock, channel, replicated, sessions, codec, ackTimeoutMs, endedBefore, endedById, group }: BackendContext,
+    { readFormer, isDefaultPlace, ...settings }: DatabaseSettings,
   ) {
     this.#clock = clock
     this.#replicated = replicated.scope
+    this.#claim = isDefaultPlace && group !== undefined ? new GroupClaim(clock, group) : undefined
     this.#sessions = new DatabaseStore({
       ...settings,
+      connected: () => this.#claim?.renew(this.#sessions.database),
       clock,
       writer: writerIn(channel.local.id),
       readFormer:
@@ -100,7 +107,8 @@ export class DatabaseBackend implements SessionBackend {
     this.store = replicated.store
     this.store.attach(this.#sessions, writes => writes.has(PUBLIC_ID))
     this.freshness = replicated.scope
-    this.ready = Promise.all([replicated.scope.ready, this.#sessions.activity.during(({ ready }) => ready)]).then()
+    const opened = this.#sessions.activity.during(({ ready }) => ready)
+    this.ready = Promise.all([replicated.scope.ready, opened]).then(() => this.#claim?.checkStart())
   }
 
   load(id: string, seen: readonly Dot[], isPeek = false, isUncached = false): Promise<SessionState> | undefined {

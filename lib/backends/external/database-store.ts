@@ -68,6 +68,8 @@ export interface DatabaseStoreDeps {
   clusterMs(): number
   readonly coming: ComingWrites
   changed(change: RecordChange): void
+  /** There is a new connection. */
+  connected?(): void
   /** See `BackendContext`. */
   readonly endedBefore?: ((key: RecordKey, attributes: AttributeWrites) => void) | undefined
   readonly endedById?: ((id: string) => void) | undefined
@@ -119,7 +121,10 @@ export class DatabaseStore implements RecordStore {
       untracked: () => {
         for (const record of this.#cache.all()) record.known = ''
       },
-      back: () => this.#writer?.resume(),
+      back: () => {
+        this.#writer?.resume()
+        deps.connected?.()
+      },
     })
     this.#failsFast = deps.failsFast || this.database.lease !== undefined
     this.#writer = new DatabaseWriter({

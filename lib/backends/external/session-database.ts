@@ -70,6 +70,16 @@ export interface CopiesWanted {
 /** The reply to a write, and later the number of servers that have it. Without that number, one has it. */
 export type Written = readonly [reply: Reply, copies?: Promise<number> | undefined]
 
+/** Another group has claimed the default prefix or table. */
+export interface OtherClaim {
+  readonly group: string
+  /** The option that chooses another place, and its default. */
+  readonly option: string
+  readonly value: string
+  /** What an operator runs to give the place to this group. */
+  readonly command: string
+}
+
 /** A database that stores the sessions. All methods reject with a DatabaseUnavailableError or a DatabaseRefusedError. */
 export interface SessionDatabase {
   /** Its name for people. */
@@ -104,6 +114,8 @@ export interface SessionDatabase {
     /** Resolves when the notices are so recent. Undefined: they are. */
     renew(): Promise<void> | undefined
   }
+  /** Records that this group uses the prefix or table, unless another one was first. */
+  claim?(group: string): Promise<OtherClaim | undefined>
   /** `known`: see {@link SessionChange.known}. */
   read(id: string, known: string, isAccess: boolean): Promise<Reply>
   /** As {@link read}, for an access so long ago. Only if copies are shown in an outage. It never shortens a session, and creates none. */

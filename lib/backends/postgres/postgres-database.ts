@@ -9,6 +9,7 @@ import {
   type DatabaseDeps,
   DatabaseUnavailableError,
   type Found,
+  type OtherClaim,
   type Reply,
   type SessionChange,
   type SessionCopy,
@@ -38,6 +39,7 @@ export class PostgresDatabase implements SessionDatabase {
   readonly #deps: DatabaseDeps
   readonly connection: PostgresLink
   readonly #time = (): number[] => [Math.floor(this.#deps.clusterMs())]
+  #hasClaim = false
 
   constructor(deps: DatabaseDeps, settings: PostgresSettings) {
     this.#deps = deps
@@ -56,6 +58,18 @@ export class PostgresDatabase implements SessionDatabase {
 
   get epoch(): number {
     return this.connection.log.epoch
+  }
+
+  /** A member never writes its claim again. That would make the restore of a dump fail, which has the same row. */
+  async claim(own: string): Promise<OtherClaim | undefined> {
+    if (this.#hasClaim) return undefined
+    const { writes, statements, tables } = this.connection
+    const read = async (): Promise<string | undefined> =>
+      (await writes.query(statements.readClaim))[0]?.[0] ?? undefined
+    const group = (await read()) ?? (await writes.query(statements.claim, [own]).then(read)) ?? own
+    this.#hasClaim = group === own
+    const command = `DELETE FROM ${tables.sessions} WHERE ended = 'claim'`
+    return this.#hasClaim ? undefined : { group, option: 'table', value: tables.table, command }
   }
 
   async read(id: string, known: string): Promise<Reply> {

@@ -63,6 +63,7 @@ export function postgresHome(options: PostgresHomeOptions): SessionHome {
     open: context =>
       new DatabaseBackend(context, {
         cachedSessions,
+        isDefaultPlace: rest.table === undefined,
         queueBytes: QUEUE_BYTES,
         readFormer: reads && readExpressSession,
         open: deps => new PostgresDatabase(deps, { pool, tables, tracking }),

@@ -82,6 +82,10 @@ export class PostgresLink {
     this.ready = this.#start()
   }
 
+  get tables(): Tables {
+    return this.#setUp.tables
+  }
+
   get isOpen(): boolean {
     return this.#writer.error === undefined
   }

@@ -9,7 +9,10 @@ export const COMMENT = 'tribeline sessions, format '
 export interface TableOptions {
   /** Default: the schema of `search_path` that has the table, or `public` if that has it, or else the first of the path. */
   readonly schema?: string
-  /** The table of the sessions. The names of a second table and of two functions begin with it. Default: `tribeline_sessions`. */
+  /**
+   * The table of the sessions. The names of a second table and of two functions begin with it. Default: `tribeline_sessions`, for one
+   * group only.
+   */
   readonly table?: string
 }
 

@@ -21,6 +21,8 @@ const msUntil = (time: string): string =>
 const TTL = msUntil('s.expires_at')
 /** Until when a row says that its session has ended or moved. */
 const REMEMBERED = "now() + interval '30 s'"
+/** The id of the row that names the group. No session has it, because `stored` escapes its first character. */
+const CLAIM_ID = "chr(1) || 'claim'"
 /** The sessions of a batch; see `StatementQueue.row`. */
 const INPUT =
   'jsonb_to_recordset($1) AS w(id text COLLATE "C", known bigint, writer text, seq bigint, patch jsonb, more text)'
@@ -55,7 +57,9 @@ export type Statements = Readonly<
     | 'scan'
     | 'sessionsOf'
     | 'principals'
-    | 'sweep',
+    | 'sweep'
+    | 'readClaim'
+    | 'claim',
     string
   >
 >
@@ -124,5 +128,9 @@ export function statementsOf({ sessions, former }: Tables): Statements {
     principals: `SELECT s.principal, count(*) FROM ${sessions} s WHERE s.principal > $1 AND ${LIVE} GROUP BY 1 ORDER BY 1 LIMIT $2`,
     sweep: `DELETE FROM ${sessions} WHERE id = ANY(ARRAY(
       SELECT id FROM ${sessions} WHERE expires_at < now() ORDER BY expires_at LIMIT ${SWEEP_ROWS} FOR UPDATE SKIP LOCKED)) RETURNING 1`,
+    readClaim: `SELECT attributes->>'group' FROM ${sessions} WHERE id = ${CLAIM_ID}`,
+    // A row needs no right beyond those for sessions. Searches skip it because it has ended, and sweeps because it never expires.
+    claim: `INSERT INTO ${sessions} (id, attributes, ended, expires_at)
+      VALUES (${CLAIM_ID}, jsonb_build_object('group', $1::text), 'claim', 'infinity') ON CONFLICT (id) DO NOTHING`,
   }
 }

@@ -5,22 +5,25 @@ const TAG_LENGTH = 4
 
 /** The names of keys in Redis. `lib/docs/backends/redis.md` describes them for programs in other languages. */
 export class RedisLayout {
+  readonly prefix: string
   /** All keys of sessions begin with this, and no other keys. */
   readonly sessions: string
   /** The principals that have sessions: a sorted set. */
   readonly principals: string
+  /** Names the group that uses the default prefix: a hash, so that it needs no other commands than a session. */
+  readonly claim: string
   /** Never exists. */
   readonly probe: string
   /** The layout of the fallback prefix, if there is one, and this one. */
   readonly all: readonly RedisLayout[]
-  readonly #prefix: string
   readonly #fallback: RedisLayout | undefined
 
   constructor(prefix: string, fallbackPrefix: string = prefix) {
     this.#fallback = fallbackPrefix === prefix ? undefined : new RedisLayout(fallbackPrefix)
     this.all = this.#fallback === undefined ? [this] : [this.#fallback, this]
     this.probe = `${prefix}probe`
-    this.#prefix = prefix
+    this.prefix = prefix
+    this.claim = `${prefix}claim`
     this.sessions = `${prefix}{`
     this.principals = `${prefix}users`
   }
@@ -44,7 +47,7 @@ export class RedisLayout {
 
   /** The ids of a principal's sessions: a sorted set. */
   principal(principal: string): string {
-    return `${this.#prefix}user:${principal}`
+    return `${this.prefix}user:${principal}`
   }
 }
 

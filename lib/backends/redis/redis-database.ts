@@ -8,6 +8,7 @@ import type { FormerSession } from '../external/former-session.js'
 import type {
   CopiesWanted,
   DatabaseDeps,
+  OtherClaim,
   Reply,
   SessionChange,
   SessionCopy,
@@ -22,7 +23,7 @@ import { nextId, type RedisLayout } from './layout.js'
 import { RESPONSE_MS } from './link/connection.js'
 import { ignoreRefusal } from './link/redis-errors.js'
 import { RedisLink, type RedisResponse } from './link/redis-link.js'
-import { END, READ, type ScriptCall, WRITE } from './scripts.js'
+import { CLAIM, END, READ, type ScriptCall, WRITE } from './scripts.js'
 import { UserLists } from './user-lists.js'
 
 /** The index at which the fields begin in a script's response. */
@@ -78,6 +79,12 @@ export class RedisDatabase implements SessionDatabase {
 
   get epoch(): number {
     return this.connection.epoch
+  }
+
+  async claim(own: string): Promise<OtherClaim | undefined> {
+    const { claim, prefix } = this.#settings.layout
+    const group = String(await this.connection.run({ script: CLAIM, keys: [claim], args: [own] }))
+    return group === own ? undefined : { group, option: 'prefix', value: prefix, command: `HSET ${claim} group ${own}` }
   }
 
   read(id: string, known: string, isAccess: boolean): Promise<Reply> {

@@ -17,7 +17,7 @@ export interface RedisHomeOptions {
    * connections of their own, made with its settings.
    */
   readonly client: AnyRedisClient
-  /** Put before the name of each key, so that several applications can share a server. Default: `tl:`. */
+  /** Put before the name of each key, so that several applications can share a server. Default: `tl:`, for one group only. */
   readonly prefix?: string
   /** A second prefix under which sessions are looked up. They move to `prefix` when they are accessed. Default: none. */
   readonly fallbackPrefix?: string
@@ -72,6 +72,7 @@ export function redisHome(options: RedisHomeOptions): SessionHome {
     open: context =>
       new DatabaseBackend(context, {
         ...settings,
+        isDefaultPlace: rest.prefix === undefined,
         readFormer: reads?.read.bind(reads),
         open: deps => new RedisDatabase(deps, { client, layout, tracking, reads }),
       }),

@@ -262,3 +262,10 @@ elseif left ~= -1 and left < tonumber(ARGV[2]) then
 end
 return {}
 `)
+
+/** Records the group `ARGV[1]`, unless the key has one. Responds with the group that it has then. */
+export const CLAIM: RedisScript = script(`
+local group = redis.call('HGET', KEYS[1], 'group')
+if not group then redis.call('HSET', KEYS[1], 'group', ARGV[1]) end
+return {group or ARGV[1]}
+`)

@@ -83,6 +83,8 @@ export interface DatabaseStatus {
   readonly pending: number
   /** Whether the store reports changes, so that reads need no round trip. */
   readonly isTracked: boolean
+  /** Set if another group has claimed the default prefix or table, which this member uses too. It still serves. */
+  readonly conflict?: string
   /** The name of the store. */
   readonly product: string
 }
