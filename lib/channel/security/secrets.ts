@@ -68,7 +68,7 @@ export function refuseUnexpanded(option: unknown, name = 'secret'): void {
   const secrets = [option].flat()
   if (secrets.length === 0 || !secrets.every(isUnexpanded)) return
   const remedy =
-    'Run "openssl rand -base64 32" in a shell. If servers are running, list its output after the present text, and rotate'
+    'Run "openssl rand -base64 32" in a shell. To keep running servers and their cookies working, rotate to its output'
   throw new InvalidOptionError(name, `random. ${remedy}`, 'an unexpanded shell command or variable')
 }
 

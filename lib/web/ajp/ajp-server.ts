@@ -5,6 +5,7 @@ import { InvalidOptionError, ListenError } from '../../base/errors.js'
 import { checkNames, custom, portNumber, type RulesOf, resolve, text, wholeNumber } from '../../base/options.js'
 import { createNodeRuntime } from '../../base/runtime/node-runtime.js'
 import type { Endpoint, Listener, Runtime, Stream, StreamHandlers, Timer } from '../../base/runtime/runtime.js'
+import { refuseUnexpanded } from '../../channel/security/secrets.js'
 import { AjpConnection, type AjpContext, type AjpCounters, noCounts } from './ajp-connection.js'
 
 /** How many times within `idleTimeoutMs` the connections are checked. */
@@ -217,6 +218,7 @@ export async function createAjpServer(
       'On a loopback address, secret: false trusts every process of this host'
     throw new InvalidOptionError('secret', expected, given.secret)
   }
+  refuseUnexpanded(secret)
   const server = new AjpServer(
     {
       server: serverOf(target),
