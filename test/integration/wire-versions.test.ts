@@ -96,7 +96,8 @@ async function member(t: ExecutionContext, port: number): Promise<Cluster> {
     group: GOLDEN.group,
     runtime,
     membership: { service: 'static' },
-    receiver: { address: '127.0.0.1', port: 0 },
+    // Without an announced address, a member on loopback would not dial another host.
+    receiver: { address: '127.0.0.1', port: 0, announce: '127.0.0.1' },
     replication: { joinTimeoutMs: 100 },
   })
   t.teardown(() => cluster.leave())

@@ -49,7 +49,7 @@ const mistakes: readonly [string, readonly string[], RegExp][] = [
   ['an operand', ['now'], /^"server" takes only options; got also "now"\./],
   ['a port that does not exist', ['--port', '70000'], /^--port must be a whole number from 0 to 65535; got 70000\./],
   ['a port in words', ['--port', 'http'], /^--port must be a whole number from 0 to 65535; got "http"\./],
-  ['an address without a port', ['--member', 'host'], /^--member must be 'host:port' .*; got "host"\./],
+  ['an address without a port', ['--no-secret', '--member', 'host'], /^--member must be 'host:port' .*; got "host"\./],
   ['an address that is not multicast', ['--multicast', '10.0.0.1:1'], /^--multicast must be an IPv4 multicast address/],
   [
     'a health port of 0',

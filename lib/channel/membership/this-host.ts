@@ -1,6 +1,6 @@
 import { noNetwork, unreachable } from '../../base/runtime/no-network.js'
 import type { Network, Runtime } from '../../base/runtime/runtime.js'
-import { isLoopback } from '../membership/address-text.js'
+import { isLoopback } from './address-text.js'
 
 /**
  * A network that connects to this host only, and hears nobody else. A process without a secret would otherwise take anybody whose
