@@ -24,13 +24,15 @@ function refusal(configure: (options: object) => unknown, settings: object, own:
 
 for (const [name, configure] of Object.entries(INTEGRATIONS)) {
   test(`${name} refuses to migrate if it would certainly lengthen the old store's timeout`, t => {
+    // The store does not know whether the cookie has a `maxAge`.
+    const ttl = name === 'TribelineStore' ? undefined : 'ttl'
     for (const [settings, own, expected] of [
       [{ disableTouch: true }, { ttl: 600 }, 'passive'],
       [{ options: { disableTouch: true } }, { ttl: 600, passive: false }, 'passive'],
       [{ disableTouch: true }, { ttl: 600, passive: true }, undefined],
-      [{ ttl: 600 }, { ttl: 86_400 }, 'ttl'],
-      [{ options: { ttl: 3_600 } }, { ttl: 86_400, maxInactiveInterval: 7_200, maxLifetime: 0 }, 'ttl'],
-      [{ options: { expiration: 60_000 } }, { ttl: 600 }, 'ttl'],
+      [{ ttl: 600 }, { ttl: 86_400 }, ttl],
+      [{ options: { ttl: 3_600 } }, { ttl: 86_400, maxInactiveInterval: 7_200, maxLifetime: 0 }, ttl],
+      [{ options: { expiration: 60_000 } }, { ttl: 600 }, ttl],
       [{ ttl: 600 }, { ttl: 600 }, undefined],
       [{ ttl: 600 }, { ttl: 86_400, maxInactiveInterval: 600 }, undefined],
       [{ ttl: 600 }, { ttl: 86_400, maxLifetime: 600 }, undefined],
@@ -46,5 +48,6 @@ test('session() migrates if its cookie or resave may have extended the sessions 
   const configure = INTEGRATIONS['session']!
   t.is(refusal(configure, { ttl: 600 }, { cookie: { maxAge: 86_400_000 } }), undefined)
   t.is(refusal(configure, { ttl: 600 }, { cookie: { maxAge: 86_400_000 }, ttl: 86_400 }), undefined)
+  t.is(refusal(configure, { ttl: 600 }, { cookie: () => ({ maxAge: 86_400_000 }), ttl: 86_400 }), undefined)
   t.is(refusal(configure, { disableTouch: true }, { ttl: 600, resave: true }), undefined)
 })

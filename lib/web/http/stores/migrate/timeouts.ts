@@ -9,7 +9,7 @@ export interface OwnTimeouts {
   readonly maxInactiveInterval: number | undefined
 }
 
-/** The options of the middleware or the store, as the application has written them. A store knows neither `cookie` nor `resave`. */
+/** The options of the middleware, as the application has written them. */
 export interface GivenTimeouts extends Partial<OwnTimeouts> {
   readonly maxLifetime?: number | undefined
   readonly passive?: unknown
@@ -41,7 +41,7 @@ export function refuseLongerTimeout(store: object, own: GivenTimeouts): void {
     throw new InvalidOptionError('passive', expected, own.passive)
   }
   // Stores differ in whether their lifetime also limits a cookie with a `maxAge`.
-  if (own.ttl === undefined || Object(own.cookie).maxAge || !(theirs > 0)) return
+  if (own.ttl === undefined || typeof own.cookie === 'function' || Object(own.cookie).maxAge || !(theirs > 0)) return
   if ([own.ttl, own.maxInactiveInterval, own.maxLifetime].every(isLonger)) {
     const expected = `at most ${theirs} with migrate, as in the old store. For longer sessions, raise that store's timeout too`
     throw new InvalidOptionError('ttl', expected, own.ttl)
