@@ -28,7 +28,8 @@ export function onThisHost({ clock, network }: Pick<Runtime, 'clock' | 'network'
     bindDatagram: (options, handlers) =>
       network.bindDatagram(options, {
         message: (bytes, from) => {
-          if (isHere(from.host)) handlers.message(bytes, from)
+          // Multicast that is routed over loopback has no source address.
+          if (from.host === '0.0.0.0' || isHere(from.host)) handlers.message(bytes, from)
         },
         failed: error => handlers.failed(error),
         sendFailed: error => handlers.sendFailed?.(error),
