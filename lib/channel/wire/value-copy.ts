@@ -9,6 +9,8 @@ import type { Field } from './value-fields.js'
 import { checkValue, type ValueLimits } from './value-limits.js'
 
 type Bag = Record<string, unknown>
+/** What `toJSON` gets, as from `JSON.stringify`: the name or index of its object. */
+type Key = string | number
 
 /** msgpackr writes the names of similar objects once, but not always. So a repeated name counts for this share of its length. */
 const NAME_SHARE = 1 / 32
@@ -52,11 +54,11 @@ export class ValueCopy {
   }
 
   /** The first byte of a value was counted with its container. */
-  #copy(value: unknown, depth: number): unknown {
+  #copy(value: unknown, depth: number, key: Key = ''): unknown {
     if (typeof value === 'string') this.#count(value.length)
-    else if (typeof value === 'object') return value === null ? null : this.#object(value, depth)
+    else if (typeof value === 'object') return value === null ? null : this.#object(value, depth, key)
     else if (typeof value === 'function')
-      return typeof Reflect.get(value, 'toJSON') === 'function' ? this.#object(value, depth) : undefined
+      return typeof Reflect.get(value, 'toJSON') === 'function' ? this.#object(value, depth, key) : undefined
     else if (typeof value === 'bigint') this.#count(leastBytesOf(value, this.#limits.bytesMax))
     else if (typeof value === 'symbol') throw new TypeError('A symbol cannot be encoded')
     return value
@@ -68,7 +70,7 @@ export class ValueCopy {
   }
 
   /** `isJson`: it is the result of a `toJSON`, and may have got that method from the original. */
-  #object(value: object, depth: number, isJson = false): unknown {
+  #object(value: object, depth: number, key: Key, isJson = false): unknown {
     const known = this.#copies?.get(value)
     if (known !== undefined) {
       this.repeated ??= new Set()
@@ -80,9 +82,9 @@ export class ValueCopy {
     checkValue(this.#limits, 0, depth)
     this.#met.push(value)
     const kind = kindOf(value)
-    const json = usesToJson(value, kind, callsEachToJson && !isJson) ? this.#jsonOf(value) : value
+    const json = usesToJson(value, kind, callsEachToJson && !isJson) ? this.#jsonOf(value, key) : value
     let copy: unknown
-    if (json !== value) copy = this.#json(json, depth)
+    if (json !== value) copy = this.#json(json, depth, key)
     else if (kind === 'Object') copy = this.#properties(value as Bag, depth + 1)
     else if (kind === 'Array') copy = this.#items(value as unknown[], depth + 1)
     else copy = this.#builtIn(value, kind, depth + 1)
@@ -91,17 +93,17 @@ export class ValueCopy {
   }
 
   /** With references, each object has one result, so that a cycle through that result ends. */
-  #jsonOf(value: object): unknown {
+  #jsonOf(value: object, key: Key): unknown {
     if (this.#jsons?.has(value) === true) return this.#jsons.get(value)
-    const json: unknown = (value as { toJSON(): unknown }).toJSON()
+    const json: unknown = (value as { toJSON(key: string): unknown }).toJSON(String(key))
     if (this.#copies !== undefined) (this.#jsons ??= new Map()).set(value, json)
     return json
   }
 
   /** A result with a `toJSON` of its own counts as a level, because such results may never end. */
-  #json(json: unknown, depth: number): unknown {
+  #json(json: unknown, depth: number, key: Key): unknown {
     if (typeof json !== 'object' || json === null) return this.#copy(json, depth + 1)
-    return this.#object(json, usesToJson(json, kindOf(json), false) ? depth + 1 : depth, true)
+    return this.#object(json, usesToJson(json, kindOf(json), false) ? depth + 1 : depth, key, true)
   }
 
   /** Call it before the copy is filled, because the parts may refer to it. */
@@ -123,7 +125,7 @@ export class ValueCopy {
         checkValue(this.#limits, Math.max(nameBytes, this.#nameBytes * NAME_SHARE))
       // An assignment to `__proto__` would change the prototype.
       if (name === '__proto__') Object.defineProperty(copy, name, { writable: true, enumerable: true })
-      copy[name] = this.#copy(value[name], depth)
+      copy[name] = this.#copy(value[name], depth, name)
     }
     return copy
   }
@@ -132,7 +134,7 @@ export class ValueCopy {
     const { length } = value
     this.#count(length)
     const copy = this.#made(value, new Array<unknown>(length))
-    for (let at = 0; at < length; at++) copy[at] = this.#copy(value[at], depth)
+    for (let at = 0; at < length; at++) copy[at] = this.#copy(value[at], depth, at)
     return copy
   }
 

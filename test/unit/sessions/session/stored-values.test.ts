@@ -49,3 +49,17 @@ test('maxAttributeBytes keeps a value of any size local, but none that is large 
   delta.set('deep', nested(300))
   t.throws(() => delta.writes('modified'), { code: 'MESSAGE_TOO_LARGE', message: /"deep" .* nesting$/ })
 })
+
+test('values keep their references if the session has no room for the copies', t => {
+  const delta = new SessionDelta(OWN_CODEC)
+  const page = Array(100).fill({ text: 'x'.repeat(9_000) })
+  for (const name of 'abcdef') delta.set(name, page)
+  const isCopied = [...delta.writes('modified')].map(([, bytes]) => Number(bytes?.length) > 900_000)
+  t.deepEqual(isCopied, [true, true, true, true, false, false])
+})
+
+test('toJSON gets the name or index of its object, as from JSON.stringify', t => {
+  const named = { toJSON: (key: string) => `in ${typeof key} ${key}` }
+  const value = { first: named, list: [named] }
+  t.deepEqual(OWN_CODEC.decode(OWN_CODEC.encode(value)), JSON.parse(JSON.stringify(value)))
+})
