@@ -4,7 +4,7 @@ import test, { type ExecutionContext } from 'ava'
 import { sign } from 'cookie-signature'
 import type { RequestHandler } from 'express'
 import expressSession from 'express-session'
-import { isBoundTo } from '../../lib/web/http/cookies/cookie-name.js'
+import { isBoundTo, opensUnder } from '../../lib/web/http/cookies/cookie-name.js'
 import { TribelineStore } from '../../lib/web/http/express.js'
 import { upgradeSession as upgradeDropIn } from '../../lib/web/http/express-session.js'
 import { upgradeSession } from '../../lib/web/http/index.js'
@@ -108,20 +108,41 @@ test('a store that two middlewares share keeps their sessions apart, and both wo
   }
 })
 
-test('a cookie of the application that has the session id does not close the session of a store', async t => {
-  const cluster = oneManager()
-  const options = {
-    name: 'shop',
-    store: new TribelineStore({ cluster }),
-    secret,
-    resave: false,
-    saveUninitialized: false,
-  }
-  const port = await serveWith(t, expressSession(options), (req, bag, res) => {
-    res.cookie('trace', req.sessionID)
-    return handle(req.url, bag)
+for (const [title, serve] of SITES) {
+  test(`${title}: a token of the application that has the session id does not close the session`, async t => {
+    const cluster = oneManager()
+    const port = await serve(t, cluster, 'shop')
+    const value = await logIn(cluster, port, 'shop')
+    const [id = ''] = cluster.sessions.ids()
+    t.true(await isAnn(port, `trace=${id}; csrf=${sign(id, 'another secret')}; shop=${value}`))
   })
-  await logIn(cluster, port, 'shop')
-  const [id = ''] = cluster.sessions.ids()
-  t.true(await isAnn(port, `trace=${id}; shop=${encodeURIComponent(`s:${sign(id, secret)}`)}`))
+}
+
+test('a store finds a renamed cookie that only an earlier middleware has decoded', async t => {
+  const cluster = oneManager()
+  const serve = (name: string): Promise<number> => {
+    const options = { name, store: new TribelineStore({ cluster }), secret, resave: false, saveUninitialized: false }
+    const session = expressSession(options)
+    const decode: RequestHandler = (req, res, next) => {
+      req.cookies = { [name]: Buffer.from(req.headers.cookie?.slice('hex='.length) ?? '', 'hex').toString() }
+      session(req, res, next)
+    }
+    return serveWith(t, decode, (req, bag) => handle(req.url, bag))
+  }
+  const [shop, office] = await Promise.all([serve('shop'), serve('office')])
+  const cookie = `hex=${Buffer.from(decodeURIComponent(await logIn(cluster, shop, 'shop'))).toString('hex')}`
+  t.deepEqual([await isAnn(shop, cookie), await isAnn(office, cookie)], [true, false])
+})
+
+test('a store that two middlewares share never ties a session to the other name', async t => {
+  const cluster = oneManager()
+  const store = new TribelineStore({ cluster })
+  const [shop, office] = ['shop', 'office'].map(name =>
+    expressSession({ name, store, secret, resave: false, saveUninitialized: false }),
+  )
+  await logIn(cluster, await serveWith(t, shop!, (req, bag) => handle(req.url, bag)), 'shop')
+  const opens: boolean[] = []
+  cluster.sessions.on('created', ({ id }) => opens.push(opensUnder(cluster.sessions.find(id)!, 'office')))
+  await logIn(cluster, await serveWith(t, office!, (req, bag) => handle(req.url, bag)), 'office')
+  t.deepEqual(opens, [true])
 })

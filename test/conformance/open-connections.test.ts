@@ -129,6 +129,10 @@ async function visit(t: ExecutionContext, serve: Serve) {
   const port = await serve(t, cluster, (url, bag) => {
     if (url === '/login') bag.user = 'ann'
     const user = String(bag.user)
+    if (url === '/block') {
+      cluster.clock.nowMs += 64_000
+      bag.late = true
+    }
     return url === '/stream' || url === '/write' ? stream(url, bag) : user
   })
   const browser = new Browser(port)
@@ -142,6 +146,12 @@ async function visit(t: ExecutionContext, serve: Serve) {
 }
 
 for (const [name, serve, writesLate] of ALL) {
+  test(`${name}: a handler that blocks the event loop beyond the timeout keeps its session and its write`, async t => {
+    const { open, find } = await visit(t, serve)
+    t.is(await text(await open('/block', 'response')), 'ann')
+    t.deepEqual([find()?.get('user'), find()?.get('late')], ['ann', true])
+  })
+
   for (const path of writesLate ? ['/stream', '/write'] : ['/stream']) {
     test(`${name}: an open stream does not extend its session, and ${path} revives nothing at its end`, async t => {
       const { cluster, ending, open, find } = await visit(t, serve)

@@ -114,6 +114,7 @@ for (const { name, serve } of SITES) {
       t,
       { cluster: await loopbackGroup(t)('a', { replication: { joinTimeoutMs: 0 } }), secret },
       async visit => {
+        if (visit.url === '/shop') visit.session.set('cart', 'tea')
         if (visit.url === '/login') {
           visit.session.set('passport', { user: 17 })
           await visit.session.save()
@@ -122,8 +123,10 @@ for (const { name, serve } of SITES) {
         return JSON.stringify([visit.session.principal, visit.session.get('passport')])
       },
     )
-    const browser = new Browser(port)
-    await browser.get('/login')
-    t.deepEqual(JSON.parse((await browser.get('/')).text), ['ann', { user: 17 }])
+    for (const paths of [['/login'], ['/shop', '/login']]) {
+      const browser = new Browser(port)
+      for (const path of paths) await browser.get(path)
+      t.deepEqual(JSON.parse((await browser.get('/')).text), ['ann', { user: 17 }], String(paths))
+    }
   })
 }

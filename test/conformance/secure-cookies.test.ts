@@ -15,6 +15,7 @@ import * as onFastify from '../../lib/web/http/fastify.js'
 import { sessionOf } from '../../lib/web/http/index.js'
 import * as onKoa from '../../lib/web/http/koa.js'
 import { BROWSER, portWithoutTimeouts } from '../helpers/http-client.js'
+import { loopbackGroup } from '../helpers/loopback-cluster.js'
 import { oneManager } from '../helpers/session-managers.js'
 import { Browser, named, secret } from './adapter-suite.js'
 import { adapters } from './adapters.js'
@@ -155,4 +156,10 @@ test('by default, the cookies of the drop-in follow each request', async t => {
       t.deepEqual(isSecure(set), [overTls && proto === 'https'], JSON.stringify([options, proto]))
     }
   }
+})
+
+test('secure: false also applies to the sign-on cookie of the drop-in', async t => {
+  const options = { secret, application: 'shop', signOn: true, cookie: { secure: false } }
+  const port = await expressWith(t, dropIn({ cluster: await loopbackGroup(t)('a'), ...options }))
+  t.notRegex(String(await cookiesThroughProxy(t, port)), /; secure/i)
 })

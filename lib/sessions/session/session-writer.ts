@@ -50,7 +50,7 @@ interface SessionWriterDeps {
   readonly rule: LocalRule | undefined
   readonly local: LocalAttributes
   /** Whether a record that the store still has is known to have timed out. */
-  readonly isOver: (key: RecordKey) => boolean
+  readonly isOver: (session: Session, key: RecordKey) => boolean
   /** Whether a session that the store does not have may go on at its owners. */
   readonly isEvicted: (session: Session) => boolean
   /** Throws an InvalidStateError if the manager is stopped. */
@@ -159,7 +159,7 @@ export class SessionWriter {
       return this.#unchanged()
     }
     const send = this.#sending(session, options)
-    if (this.#deps.isOver(key)) return this.#discarded(session, writes.keys())
+    if (this.#deps.isOver(session, key)) return this.#discarded(session, writes.keys())
     if (writes.get(WHY) === undefined) return this.#write(session, key, merged, send)
     return this.#deps.logouts.removeUser(session, send, () => this.#write(session, key, merged, send))
   }

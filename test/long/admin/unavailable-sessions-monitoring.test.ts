@@ -93,8 +93,10 @@ test.serial(
     for (const { name, serve } of frontEnds) {
       const browser = new Browser(await serve(t, first))
       await browser.get('/?cart=tea')
-      traces.clear()
+      // A store ties its first session to the cookie's name after the response.
+      await until(() => [...first.sessions].every(one => one.reserved('\u0000name') !== undefined))
       const port = await serve(t, second)
+      traces.clear()
       await browser.at(port, '/?cart=milk')
       await browser.at(port, '/read')
       await new Browser(await serve(t, gone), browser.cookies).get('/gone')

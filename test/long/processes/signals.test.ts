@@ -9,6 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { sharedCluster } from 'tribeline'
 const options = {
   secret: crypto.randomUUID(),
+  persist: false,
   membership: { service: 'static', members: [] },
   receiver: { address: '127.0.0.1', port: 0 },
   replication: { joinTimeoutMs: 0 },

@@ -1,4 +1,3 @@
-import { parseCookie } from 'cookie'
 import { encodeText, isTextOf } from '../../../channel/wire/text.js'
 import type { Session } from '../../../sessions/session/session.js'
 
@@ -24,13 +23,17 @@ export function opensUnder(session: Session, name: string): boolean {
   return session.reserved(NAME) === undefined || isBoundTo(session, name)
 }
 
-/** The names of the cookies in which a signature follows this id. express-session and @fastify/session do not tell a store the name. */
-export function namesWith(id: string, header = ''): string[] {
-  const [cookies, signed] = [parseCookie(header), `${id}.`]
-  return Object.keys(cookies).filter(name => cookies[name]?.includes(signed))
+/** Whether a value is that of a library's session cookie. express-session and @fastify/session do not tell a store the name. */
+export type CookieTest = (value: string) => boolean
+
+/** The names of the cookies that pass the test. */
+export function namesWith(cookies: object | null | undefined, test: CookieTest): string[] {
+  return Object.entries(cookies ?? {}).flatMap(([name, value]) =>
+    typeof value === 'string' && test(value) ? name : [],
+  )
 }
 
-/** Whether all cookies with this id may open the session. A store cannot know which of them its library has read. */
-export function opensWith(session: Session, id: string, header: string | undefined): boolean {
-  return namesWith(id, header).every(name => opensUnder(session, name))
+/** Whether all cookies that pass the test may open the session. A store cannot know which of them its library has read. */
+export function opensWith(session: Session, cookies: object | null | undefined, test: CookieTest): boolean {
+  return namesWith(cookies, test).every(name => opensUnder(session, name))
 }

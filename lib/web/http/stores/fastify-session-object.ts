@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import type { FastifyRequest } from 'fastify'
 import type { Session } from '../../../sessions/session/session.js'
+import type { CookieTest } from '../cookies/cookie-name.js'
 import type { StoredData } from './stored-sessions.js'
 
 // @fastify/session copies the data that a store returns into a session object of its own. Under symbols, that object
@@ -21,6 +22,13 @@ export const requestOf: PartFinder<FastifyRequest> = partFinder(part =>
   'originalUrl' in part && 'raw' in part ? (part as FastifyRequest) : undefined,
 )
 
+interface Signer {
+  unsign(value: string): { readonly valid: boolean }
+}
+
+/** Each registration of the library has its own. */
+export const signerOf: PartFinder<Signer> = partFinder(part => ('unsign' in part ? (part as Signer) : undefined))
+
 /** The public names of a session object. `sessionStoreId` exists from 11.2 on. */
 export interface Ids {
   readonly sessionId?: string
@@ -31,6 +39,15 @@ export interface Ids {
 /** The text that stands for the session in its cookie. From 11.2 on it is not the plain id. */
 export function idInCookie({ encryptedSessionId: signed }: Ids): string | undefined {
   return signed?.includes('.') ? signed.slice(0, signed.lastIndexOf('.')) : undefined
+}
+
+/** Finds the cookie of a session object. It may have a prefix, or the signature of an older secret. */
+export function cookieOf(session: Ids): CookieTest {
+  const [id, signed] = [idInCookie(session), session.encryptedSessionId]
+  return value => {
+    const at = id === undefined ? -1 : value.indexOf(`${id}.`)
+    return at !== -1 && (value.slice(at) === signed || signerOf(session)?.unsign(value.slice(at)).valid !== false)
+  }
 }
 
 /** From 11.2 on, that text begins so. The key and the id follow as JSON. */

@@ -1,6 +1,7 @@
 import type { ServerResponse } from 'node:http'
+import { parseCookie } from 'cookie'
 import type { Session } from '../../../sessions/session/session.js'
-import { bindToCookie, isBoundTo, namesWith } from '../cookies/cookie-name.js'
+import { bindToCookie, type CookieTest, isBoundTo, namesWith } from '../cookies/cookie-name.js'
 import { pairOf } from '../cookies/shared-caches.js'
 import { headersOf } from '../requests/respond/node-headers.js'
 import { settle } from './callbacks.js'
@@ -15,17 +16,24 @@ export class LearnedName {
   #name: string | undefined
   /** Whether the store serves cookies with different names, so that none can be presumed. */
   #varies = false
+  #middleware: unknown
 
   constructor(stored: StoredSessions) {
     this.#stored = stored
   }
 
-  /** Call it before a request saves a new session. Returns the name to save with it. `id`: the id as the cookie has it. */
-  for(res: ServerResponse | undefined, sid: string, id: string = sid): string | undefined {
+  /** Notes something that stands for a middleware of the store. A second middleware may have another name. */
+  usedBy(middleware: unknown): void {
+    this.#middleware ??= middleware
+    this.#varies ||= middleware !== undefined && middleware !== this.#middleware
+  }
+
+  /** Call it before a request saves a new session. Returns the name to save with it. */
+  for(res: ServerResponse | undefined, sid: string, test: CookieTest): string | undefined {
     if (res === undefined) return undefined
     const presumed = this.#varies ? undefined : this.#name
     res.once('close', () => {
-      const [name, other] = namesWith(id, headersOf(res).getSetCookie().map(pairOf).join(';'))
+      const [name, other] = namesWith(parseCookie(headersOf(res).getSetCookie().map(pairOf).join(';')), test)
       if (name === undefined || other !== undefined || name === presumed) return
       this.#varies ||= (this.#name ?? name) !== name
       this.#name = name

@@ -64,16 +64,18 @@ export function keepAliveDuring(session: Session, res: ServerResponse, isPassive
   let isFirst = isPassive !== undefined
   const isSocket = isUpgrade(res.req)
   const touch = (): void => void (isPassive?.() !== true && touchInTime(session))
+  const isActive = (): boolean => use.runningAt !== -1 && !isSocket && !res.headersSent && isPassive?.() !== true
   const use: RunningUse = {
     runningAt: -1,
     session,
     res,
     keepAlive() {
-      if (!isFirst && !isSocket && !res.headersSent) touch()
+      if (!isFirst && isActive()) touchInTime(session)
       isFirst = false
       return !(isSocket ? res.req.socket : res).destroyed
     },
   }
+  session.usedBy({ isActive })
   if (isSocket) touch()
   startUse(use)
   res.once('close', () => {
