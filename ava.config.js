@@ -1,11 +1,6 @@
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, dirname, resolve, sep } from 'node:path'
-import { setFlagsFromString } from 'node:v8'
 import { multicastProblem } from './dist/examples/demo/multicast.js'
-
-// On Node 20, V8's optimizer took 40 % of the CPU time, because tests end before its work pays.
-// Without inlining they need a sixth less.
-if (process.versions.node.startsWith('20.')) setFlagsFromString('--no-turbo-inlining')
 
 /** From the sources, because `dist` keeps the files of tests that have moved. */
 const FILES = readdirSync('test', { recursive: true })
@@ -113,13 +108,6 @@ const SUITES = {
   postgres: { concurrency: 2, workers: eachAlone('postgres/') },
   peak: { concurrency: 1, workers: eachAlone('peak/') },
   tomcat: { concurrency: 3, workers: eachAlone('tomcat/') },
-}
-
-// What differs between versions of Node are sockets, timers and streams.
-const { replication, simulation, ...withSockets } = SUITES.quick.workers
-SUITES.sockets = {
-  concurrency: 3,
-  workers: { ...withSockets, unit: [1, 'unit/base/runtime/', 'unit/channel/wire/', 'integration/cost'] },
 }
 
 function eachAlone(folder) {

@@ -15,7 +15,7 @@ services:
     build:
       context: .
       dockerfile_inline: |
-        FROM node:22-slim
+        FROM node:26-slim
         WORKDIR /app
         COPY tribeline-*.tgz container.mjs ./
         RUN npm init -y && npm install ./tribeline-*.tgz express classic-level

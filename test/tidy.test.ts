@@ -111,7 +111,7 @@ test('files do not import each other in a circle, not even for types', t => {
     ]),
   )
   // A file is in no circle if it imports none of the files left, or if none of them imports it.
-  for (let before = -1; before !== targets.size; ) {
+  for (let before = -1; before !== targets.size;) {
     before = targets.size
     for (const [path, imported] of targets) {
       const isImported = [...targets].some(([other, all]) => other !== path && all.includes(path))

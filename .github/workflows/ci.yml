@@ -24,7 +24,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     container:
-      image: node:20.20.2-bookworm
+      image: node:26.15.1-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
@@ -32,19 +32,18 @@ jobs:
       - run: .ci/run --no-skip
 
   laptop:
-    name: The README's commands (${{ matrix.system }}, Node ${{ matrix.node }})
+    name: The README's commands (${{ matrix.system }})
     strategy:
       fail-fast: false
       matrix:
         system: [windows-2025, macos-15]
-        node: [20.20.2, 24.16.0]
     runs-on: ${{ matrix.system }}
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26.15.1
       - run: npm cit
       # PowerShell would drop a `--` without quotes.
       - if: ${{ !cancelled() }}
@@ -80,7 +79,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     container:
-      image: node:20.20.2-bookworm
+      image: node:26.15.1-bookworm
       options: --privileged --init
     env:
       TEST_SEED: ${{ needs.plan.outputs.seed }}

@@ -20,7 +20,6 @@ import { clusterSession } from '../../lib/web/http/adapters/node.js'
 import { routeCookie, TribelineStore } from '../../lib/web/http/express.js'
 import dropIn from '../../lib/web/http/express-session.js'
 import { FastifySessionStore, fastifySession } from '../../lib/web/http/fastify.js'
-import { toDictionaryMode } from '../../lib/web/http/requests/exchanges/dictionary-mode.js'
 import type { ClusterSessionOptions } from '../../lib/web/http/requests/session-options.js'
 import { type LoopbackGroup, loopbackOptions } from '../harness/loopback.js'
 import { certificate } from '../harness/redis-process.js'
@@ -151,13 +150,7 @@ function answer(path: string, bag: Bag | undefined): { n: unknown } {
 async function expressApp(config: HttpServerConfig): Promise<Express> {
   const app = express()
   app.disable('x-powered-by')
-  if (config.isTuned) {
-    keepNextTickFast()
-    app.use((req, res, next) => {
-      toDictionaryMode(req, res)
-      next()
-    })
-  }
+  if (config.isTuned) keepNextTickFast()
   const cookie = config.isSite ? { maxAge: 24 * HOUR_MS } : {}
   const options = { secret: SECRET, resave: false, saveUninitialized: false, cookie }
   if (config.stack === 'middleware') {

@@ -36,7 +36,7 @@ export const http: Bench = {
     'Keep-alive clients (32 connections, 1,024 sessions of ten strings) stay with their server. read looks at the session, ' +
     'write counts in it, and every fifth request of mixed is a write. none: no session; memory: express-session or ' +
     '@fastify/session with their MemoryStore; redis: the same with connect-redis; redis-tls: that with TLS and a replica; ' +
-    'redis-tuned: redis, with the trick by which our middleware speeds up Express itself; ' +
+    'redis-tuned: redis, with the trick by which our middleware speeds up process.nextTick; ' +
     'store: the same with our store; drop-in: tribeline/express-session; middleware: ours; ' +
     "backup: manager: 'backup', on Express with the drop-in; floor: the least that replication over TLS can do. " +
     'Our members encrypt, and a write waits until another one has applied it. CPU is that of all servers and of ' +

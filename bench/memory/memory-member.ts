@@ -1,4 +1,4 @@
-import { type IntervalHistogram, monitorEventLoopDelay, PerformanceObserver } from 'node:perf_hooks'
+import { type ELDHistogram, monitorEventLoopDelay, PerformanceObserver } from 'node:perf_hooks'
 import { type Cluster, createCluster } from '../../lib/index.js'
 import { type LoopbackGroup, loopbackOptions } from '../harness/loopback.js'
 import { createSessions, type SessionShape, SteadyWriter } from '../harness/sessions.js'
@@ -38,7 +38,7 @@ const WATCH_MS = 1
 
 let cluster: Cluster | undefined
 let writer: SteadyWriter | undefined
-let delays: IntervalHistogram | undefined
+let delays: ELDHistogram | undefined
 let gcs: number[] = []
 const observer = new PerformanceObserver(list => {
   for (const { duration } of list.getEntries()) gcs.push(duration)

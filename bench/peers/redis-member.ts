@@ -54,7 +54,7 @@ async function write(client: RedisClient, order: Orders): Promise<Answer> {
   const until = performance.now() + order.number('ms')
   const writer = async (index: number): Promise<void> => {
     const key = `session-${index % KEYS}`
-    for (let now = performance.now(); now < until; ) {
+    for (let now = performance.now(); now < until;) {
       count++
       if (kind === 'get') await client.get(key)
       else await client.set(key, value)

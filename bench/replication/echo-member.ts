@@ -19,7 +19,7 @@ const READ: Buffer = Buffer.allocUnsafe(131_072)
 function answerAll(port: number): Promise<unknown> {
   const server = createServer({ noDelay: true }, socket => {
     let missing = 0
-    socket.on('data', bytes => {
+    socket.on('data', (bytes: Buffer) => {
       // One is under way at a time, so each begins with a chunk.
       if (missing === 0) missing = bytes.readUInt32LE(0)
       missing -= bytes.length

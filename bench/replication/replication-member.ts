@@ -113,7 +113,7 @@ class ReplicationMember {
   /** A session for each writer, known to all members. */
   async #prepare(writers: number): Promise<Answer> {
     const { sessions } = this.#cluster
-    for (; this.#ids.length < writers; ) {
+    for (; this.#ids.length < writers;) {
       const session = sessions.create({ deferred: true })
       await sessions.commit(session, { storeEmpty: true, ack: 'applied', copies: 'all', ackTimeoutMs: ACK_TIMEOUT_MS })
       this.#ids.push(session.id)
@@ -142,7 +142,7 @@ class ReplicationMember {
   /** Waits until `count` writes are here, or none has come for long. */
   async #settle(kind: string, count: number): Promise<Answer> {
     let seen = -1
-    for (let quietSince = performance.now(); performance.now() - quietSince < QUIET_MS; ) {
+    for (let quietSince = performance.now(); performance.now() - quietSince < QUIET_MS;) {
       const has = kind === 'raw' ? this.#rawCount : this.#applied - this.#appliedBefore
       if (has >= count) break
       if (has !== seen) quietSince = performance.now()
@@ -180,7 +180,7 @@ async function waiting(write: Write, writers: number, ack: AckMode, until: numbe
   let count = 0
   let short = 0
   const writer = async (index: number): Promise<void> => {
-    for (let now = performance.now(); now < until; ) {
+    for (let now = performance.now(); now < until;) {
       count++
       if (!(await write(index, ack))) short++
       const then = performance.now()

@@ -87,7 +87,7 @@ export class SimulatedGroup {
     const removals = this.removals()
     const slow = this.names[0] as string
     sim.network.setQuality({ loss: 0.05, retransmitMs: 200 })
-    for (const endMs = sim.sim.now + durationMs; sim.sim.now < endMs; ) {
+    for (const endMs = sim.sim.now + durationMs; sim.sim.now < endMs;) {
       sim.pause(slow)
       await sim.run(sim.sim.random.between(200, 4_000))
       sim.resume(slow)

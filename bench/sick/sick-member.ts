@@ -33,7 +33,7 @@ let cache: KeyvTribeline
 let limiter: RateLimiterTribeline
 
 function compute(ms: number): void {
-  for (const endMs = Date.now() + ms; Date.now() < endMs; );
+  for (const endMs = Date.now() + ms; Date.now() < endMs;);
 }
 
 serve<SickOrders>({

@@ -1,4 +1,4 @@
-import { type IntervalHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks'
+import { type ELDHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
 import type { Clock, Timer } from '../base/runtime/runtime.js'
 import { untilTick } from '../base/runtime/tick.js'
@@ -32,7 +32,7 @@ export class LoadWatch {
   readonly #queueWaitMs: () => number
   readonly #isSimulated: boolean
   #samples: Sample[] = []
-  #delay: IntervalHistogram | undefined
+  #delay: ELDHistogram | undefined
   #timer: Timer | undefined
   #askedAtMs = 0
   #loop = performance.eventLoopUtilization()

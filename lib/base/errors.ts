@@ -47,12 +47,15 @@ export class ListenError extends TribelineError {
 export class MessageTooLargeError extends TribelineError {
   /** @internal */
   readonly unit: string
+  /** @internal */
+  readonly limit: number
   /** `size` is undefined if the work has stopped at the limit. @internal */
   constructor(what: string, size: number | undefined, limit: number, unit = 'bytes') {
     const excess =
       size === undefined ? `exceeds the limit of ${limit} ${unit}` : `has ${size} ${unit}; the limit is ${limit}`
     super('MESSAGE_TOO_LARGE', `${what} ${excess}`)
     this.unit = unit
+    this.limit = limit
   }
 }
 

@@ -13,7 +13,7 @@ export type EndTrace = (error?: unknown) => void
 /** Why a request waits; see monitoring.md. */
 export type WaitCause = 'confirmation' | 'catch-up' | 'load' | 'old-store' | 'queue' | 'startup'
 
-const waits = tracingChannel<unknown, TraceMessage & { readonly cause: WaitCause }>('tribeline.wait')
+const waits = tracingChannel<TraceMessage & { readonly cause: WaitCause }>('tribeline.wait')
 
 /** Traces a wait that has just begun, and returns it. Undefined stands for no wait. */
 export function traceWait<Wait extends Promise<unknown> | undefined>(cause: WaitCause, wait: Wait): Wait {
@@ -27,7 +27,7 @@ export function codeOf(error: unknown): string {
 }
 
 /** Not `tracePromise` or `traceCallback`: they would publish the data as the result, and make synchronous work asynchronous. */
-export function startTrace<M extends TraceMessage>(channel: TracingChannel<unknown, M>, message: M): EndTrace {
+export function startTrace<M extends TraceMessage>(channel: TracingChannel<M>, message: M): EndTrace {
   channel.start.runStores(message, () => channel.end.publish(message))
   return error => {
     if (error !== undefined && error !== null) {
@@ -42,7 +42,7 @@ export function startTrace<M extends TraceMessage>(channel: TracingChannel<unkno
 
 /** Traces work that has just begun, and returns its promise. Call it only if the channel has subscribers. */
 export function traceUntil<M extends TraceMessage, T>(
-  channel: TracingChannel<unknown, M>,
+  channel: TracingChannel<M>,
   message: M,
   promise: Promise<T>,
   resultOf?: (value: T) => string,

@@ -1,7 +1,7 @@
 // Part of the build: bundles `dist/lib` into what the package ships. A few chunks load faster than hundreds of modules.
 // `dist/cjs` is for loaders that cannot require an ES module, such as Jest. The conditions `module-sync` and `module` in package.json
 // keep Node and bundlers on `dist/esm`, so they load one copy.
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { build, transform } from 'esbuild'
 import { withChunkNames } from './chunk-names.mjs'
@@ -10,7 +10,8 @@ import { ignoreUnreachable, makePortable } from './declarations.mjs'
 
 const OUT = 'dist/cjs'
 const write = (name, ...lines) => writeFileSync(`${OUT}/${name}`, `${lines.join('\n')}\n`)
-const entries = Object.values(JSON.parse(readFileSync('package.json', 'utf8')).exports)
+const manifest = JSON.parse(readFileSync('package.json', 'utf8'))
+const entries = Object.values(manifest.exports)
   .filter(entry => entry.require !== undefined)
   .map(entry => ({ in: entry.types.replace(/d\.ts$/, 'js'), out: basename(entry.default, '.js') }))
 
@@ -30,10 +31,17 @@ const cli = { in: 'dist/lib/cli/main.js', out: 'cli' }
 for (const { name, text } of await bundle({ entryPoints: [...entries, cli], outdir: 'dist/esm' }))
   writeFileSync(`dist/esm/${name}`, withoutClosureNames(text), { mode: text.startsWith('#!') ? 0o755 : 0o644 })
 
+// These dependencies exist only as ES modules, so `dist/cjs` includes them.
+const INCLUDED = ['cookie', '@rgrove/parse-xml']
+for (const name of INCLUDED) copyFileSync(`node_modules/${name}/LICENSE`, `${OUT}/LICENSE.${basename(name)}`)
+const packages = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies })
+
 // esbuild splits only ES modules, so there are two passes.
 const files = await bundle({
   entryPoints: entries,
   outdir: OUT,
+  packages: 'bundle',
+  external: packages.filter(name => !INCLUDED.includes(name)),
   outExtension: { '.js': '.cjs' },
   // This drops the comments. The second pass formats the code again.
   minifyWhitespace: true,

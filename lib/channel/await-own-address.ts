@@ -1,4 +1,3 @@
-import { promiseWithFulfil } from '../base/promise-with-fulfil.js'
 import type { Endpoint, Runtime } from '../base/runtime/runtime.js'
 import { inTime } from '../base/runtime/time-limit.js'
 import { warn } from '../base/warnings.js'
@@ -25,13 +24,13 @@ export async function awaitOwnAddress(
   if (names.length === 0 || isClient === true) return
   const listening = isAddress(address) && !isWildcard(address) ? [address] : outsideAddresses(network)
   const own = [...listening, parseAddress(announce)?.host]
-  const { promise, fulfil } = promiseWithFulfil()
+  const { promise, resolve } = Promise.withResolvers<void>()
   const isOver = promise.then(() => true)
   const dial = (peers: readonly Endpoint[]): void => {
     for (const peer of peers) {
       const opened = (): void => {
         stream.end()
-        fulfil()
+        resolve()
       }
       const stream = network.connect(peer, ROUND_MS, { opened, data() {}, closed() {} })
     }
@@ -43,7 +42,7 @@ export async function awaitOwnAddress(
       const why = 'An older answer from a DNS cache may lack other members'
       warn('TRIBELINE_WAITING', `The member ${name} has not started: it waits for ${awaited}. ${why}`)
     }
-    dns.find({ found: peers => (peers.some(({ host }) => own.includes(host)) ? fulfil() : dial(peers)), failed() {} })
+    dns.find({ found: peers => (peers.some(({ host }) => own.includes(host)) ? resolve() : dial(peers)), failed() {} })
     members.find({ found: dial, failed() {} })
     if ((await inTime(clock, isOver, ROUND_MS)) || hasEnded()) return
   }

@@ -1,7 +1,6 @@
 import { InvalidOptionError } from '../base/errors.js'
 import { processWide } from '../base/library-copies.js'
 import { checkNames } from '../base/options.js'
-import { promiseWithFulfil } from '../base/promise-with-fulfil.js'
 import { HoldingClock, steadyMs } from '../base/runtime/node-clock.js'
 import type { ClusterState } from '../web/http/service/readiness.js'
 import { finishInTime, warnOfUnfinished } from './before-leave.js'
@@ -79,16 +78,16 @@ export async function stopSlot<Cluster extends Drainable>(slot: Slot<Cluster>): 
 /** The application's last work may use any cluster. So it begins when all have served their requests, and none leaves before it ends. */
 async function drainAll(options: DrainOptions, hasLastWork: boolean): Promise<unknown> {
   const { graceMs, requestTimeoutMs } = resolveDrainOptions(options)
-  const finished = promiseWithFulfil()
+  const finished = Promise.withResolvers<void>()
   let startMs = steadyMs()
   /** A shared cluster has a second slot if `drainOnSignal` was called on the cluster itself. */
   const drains = new Map<Drainable, Promise<unknown>>()
   const serveRequests = async (slot: Slot): Promise<void> => {
     const cluster = await stopSlot(slot)
     if (cluster === undefined || drains.has(cluster)) return
-    const served = promiseWithFulfil()
+    const served = Promise.withResolvers<void>()
     const beforeLeave = (): Promise<void> => {
-      served.fulfil()
+      served.resolve()
       return finished.promise
     }
     beforeLeave.sharesTime = options.beforeLeaveTimeoutMs === undefined
@@ -102,7 +101,7 @@ async function drainAll(options: DrainOptions, hasLastWork: boolean): Promise<un
   await Promise.all([...slots.values()].map(serveRequests))
   const leftMs = requestTimeoutMs - Math.max(0, steadyMs() - startMs - graceMs)
   if (hasLastWork) await finishLastWork(options, options.beforeLeaveTimeoutMs ?? leftMs)
-  finished.fulfil()
+  finished.resolve()
   return await Promise.all(drains.values())
 }
 

@@ -16,9 +16,6 @@ export interface DrainOptions {
    *
    * Default: none. The application must then close its servers itself, before this member leaves. Sessions written
    * later are lost.
-   *
-   * Before Node 24, an HTTP/2 connection is only found after a request on it reached a session adapter of this package
-   * or `readyHandler`. `connectionsCut` counts the others.
    */
   readonly server?: EndableServer | readonly EndableServer[]
   /**
@@ -175,8 +172,7 @@ export async function drain(deps: DrainDeps, options: ResolvedDrainOptions): Pro
   const requestsMs = await timed(clock, async () => {
     const beganMs = clock.monotonic()
     const endMs = beganMs + options.requestTimeoutMs
-    // Each gets a signal of its own, because Node 20 warns of more than ten listeners.
-    const counts = await Promise.all(ends.map(end => end.close(options.requestTimeoutMs, AbortSignal.any([cut]))))
+    const counts = await Promise.all(ends.map(end => end.close(options.requestTimeoutMs, cut)))
     connectionsCut = counts.reduce((sum, count) => sum + count, 0)
     // Queued requests may belong to a server that the caller has not named. Those that arrive later do not prolong the wait.
     const areServed = (): boolean => cut.aborted || deps.queueWaitMs() <= clock.monotonic() - beganMs

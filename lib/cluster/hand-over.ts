@@ -144,9 +144,8 @@ export class MemberHandOver {
     // The first message of a successor's map can be slower than the news that it is ready.
     for (const { id } of this.#hasSuccessor ? servers : []) for (const part of parts) part.shared.peers.doubt(id)
     const [sessions, ...maps] = await Promise.all([
-      // Node 20 warns of more than ten listeners on one signal.
-      layer.backend.handOver(timeoutMs, AbortSignal.any([this.#signal])),
-      ...parts.map(part => part.handOver(timeoutMs, AbortSignal.any([this.#signal]))),
+      layer.backend.handOver(timeoutMs, this.#signal),
+      ...parts.map(part => part.handOver(timeoutMs, this.#signal)),
     ])
     const isOnDisk = this.#isOnDisk
     this.#missing = [

@@ -6,9 +6,7 @@ import type { SimRandom } from './sim-random.js'
 import type { Simulator } from './simulator.js'
 
 type Content =
-  | { readonly kind: 'data'; readonly bytes: Uint8Array }
-  | { readonly kind: 'fin' }
-  | { readonly kind: 'reset' }
+  { readonly kind: 'data'; readonly bytes: Uint8Array } | { readonly kind: 'fin' } | { readonly kind: 'reset' }
 
 /** Lent memory is filled with this byte after the call. */
 const LENT = 0xdb

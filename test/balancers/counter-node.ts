@@ -117,7 +117,7 @@ async function whereabouts({ name, others, isPartitioned, redisPort }: CounterNo
 }
 
 function spin(ms: number): void {
-  for (const end = performance.now() + ms; performance.now() < end; );
+  for (const end = performance.now() + ms; performance.now() < end;);
 }
 
 function listen(server: Server, port = 0): Promise<number> {

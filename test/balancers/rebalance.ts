@@ -179,7 +179,7 @@ class Crowd {
     const client = new CounterClient()
     const random = new SimRandom(`${SEED} ${at}`)
     const { signal } = this.#leaving
-    for (let written = 0; !signal.aborted; ) {
+    for (let written = 0; !signal.aborted;) {
       const writes = written === 0 || random.chance(0.5)
       const start = performance.now()
       try {

@@ -151,7 +151,7 @@ function replaced(texts: readonly string[], pairs: readonly (readonly [from: str
 }
 
 async function listens(port: number): Promise<void> {
-  for (const deadline = Date.now() + LISTENS_WITHIN_MS; ; ) {
+  for (const deadline = Date.now() + LISTENS_WITHIN_MS; ;) {
     if (await accepts(port)) return
     if (Date.now() > deadline) throw new Error(`Nothing listens on port ${port}`)
     await delay(50)

@@ -188,7 +188,7 @@ async function plannedStop(
 
 /** Milliseconds until a request with the node's route reaches it through the balancer. */
 async function servesAgain(port: number, name: string): Promise<number> {
-  for (const startedAt = Date.now(); ; ) {
+  for (const startedAt = Date.now(); ;) {
     const headers = { cookie: `${ROUTE_COOKIE}=${name}` }
     const response = await fetch(`http://127.0.0.1:${port}/session`, { headers })
     const state = response.ok ? ((await response.json()) as CartState) : undefined

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import type { Server } from 'node:http'
 import type { ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { sleep } from '../../lib/base/runtime/time-limit.js'
 import type { Cluster } from '../../lib/index.js'
 import { BROWSER } from '../helpers/http-client.js'
@@ -202,9 +202,9 @@ export async function compareClients(
   const servers = await Promise.all(group.web.map(member => shop.serve(t, member)))
   const all = 'nowMs' in group ? FAULTS : { 'a short lag': fc.constant({ lagMs: SHORT_LAG_MS }) }
   for (const [at, [name, faults]] of Object.entries<fc.Arbitrary<Fault>>(all).entries()) {
-    const property = fc.asyncProperty(faults, scripts, (fault, steps) => new Episode(group, servers, fault).run(steps))
+    const property = fc.property(faults, scripts, (fault, steps) => new Episode(group, servers, fault).run(steps))
     // A failure can leave the group in any state, so a shorter example would prove nothing.
-    const options = { seed: seed + at, numRuns: 1, includeErrorInReport: true, endOnFailure: true }
+    const options = { seed: seed + at, numRuns: 1, endOnFailure: true }
     await t.notThrowsAsync(fc.assert(property, options), `With ${name}`)
   }
 }

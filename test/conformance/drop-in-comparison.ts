@@ -7,7 +7,7 @@ import type { ExecutionContext } from 'ava'
 import { parseSetCookie } from 'cookie'
 import type { Request, RequestHandler } from 'express'
 import theirs from 'express-session'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import ours from '../../lib/web/http/express-session.js'
 import { SEED } from '../helpers/seed.js'
 import { twoManagers } from '../helpers/session-managers.js'
@@ -115,38 +115,34 @@ const handler: Handler = async (req, _, res) => {
 export async function compareWithExpressSession(t: ExecutionContext, seed: number, numRuns: number): Promise<void> {
   let middlewares: RequestHandler[] = []
   const port = await serveWith(t, (req, res, next) => middlewares[Number(req.query.server)]?.(req, res, next), handler)
-  const property = fc.asyncProperty(
-    settings,
-    fc.array(requests, { minLength: 2, maxLength: 8 }),
-    async (given, all) => {
-      const optionsOf = (count = 0): object => ({ secret, genid: () => `id/${count++}`, ...given })
-      const options = optionsOf()
-      const members = twoManagers()
-      // These stores order their writes by the clock alone.
-      members[0].store.onChange(() => members[0].clock.nowMs++)
-      middlewares = [...members.map(cluster => ours({ cluster, ...options })), theirs(optionsOf() as never)]
-      const [ourBrowser, theirBrowser] = [new Browser(port), new Browser(port)]
-      for (const { steps, path, proto, server, streams } of all) {
-        const script = encodeURIComponent(JSON.stringify(steps.map(([step, name, value]) => ({ step, name, value }))))
-        const ask = async (browser: Browser, server: number): Promise<unknown> => {
-          const url = `${path}?server=${server}&streams=${streams}&steps=${script}`
-          const { status, text, set } = await browser.get(url, { 'x-forwarded-proto': proto })
-          const sent = set.filter(one => !one.startsWith('tribeline_')).map(one => parseSetCookie(one))
-          // With us, a cookie that is sent over TLS is Secure by default.
-          const isDefault = (given.cookie as { secure?: unknown } | undefined)?.secure === undefined
-          if (browser === theirBrowser && isDefault && proto === 'https' && given.proxy !== false)
-            for (const one of sent) one.secure = true
-          // With us, an id that was replaced gets no new session.
-          if (script.includes('regenerate') && sent.length === 0) browser.cookies.clear()
-          return {
-            status,
-            seen: JSON.parse(text),
-            sent: sent.map(one => ({ ...one, expires: hoursUntil(one.expires) })),
-          }
+  const property = fc.property(settings, fc.array(requests, { minLength: 2, maxLength: 8 }), async (given, all) => {
+    const optionsOf = (count = 0): object => ({ secret, genid: () => `id/${count++}`, ...given })
+    const options = optionsOf()
+    const members = twoManagers()
+    // These stores order their writes by the clock alone.
+    members[0].store.onChange(() => members[0].clock.nowMs++)
+    middlewares = [...members.map(cluster => ours({ cluster, ...options })), theirs(optionsOf() as never)]
+    const [ourBrowser, theirBrowser] = [new Browser(port), new Browser(port)]
+    for (const { steps, path, proto, server, streams } of all) {
+      const script = encodeURIComponent(JSON.stringify(steps.map(([step, name, value]) => ({ step, name, value }))))
+      const ask = async (browser: Browser, server: number): Promise<unknown> => {
+        const url = `${path}?server=${server}&streams=${streams}&steps=${script}`
+        const { status, text, set } = await browser.get(url, { 'x-forwarded-proto': proto })
+        const sent = set.filter(one => !one.startsWith('tribeline_')).map(one => parseSetCookie(one))
+        // With us, a cookie that is sent over TLS is Secure by default.
+        const isDefault = (given.cookie as { secure?: unknown } | undefined)?.secure === undefined
+        if (browser === theirBrowser && isDefault && proto === 'https' && given.proxy !== false)
+          for (const one of sent) one.secure = true
+        // With us, an id that was replaced gets no new session.
+        if (script.includes('regenerate') && sent.length === 0) browser.cookies.clear()
+        return {
+          status,
+          seen: JSON.parse(text),
+          sent: sent.map(one => ({ ...one, expires: hoursUntil(one.expires) })),
         }
-        assert.deepEqual(await ask(ourBrowser, server), await ask(theirBrowser, 2))
       }
-    },
-  )
-  await t.notThrowsAsync(fc.assert(property, { seed: SEED + seed, numRuns, includeErrorInReport: true }))
+      assert.deepEqual(await ask(ourBrowser, server), await ask(theirBrowser, 2))
+    }
+  })
+  await t.notThrowsAsync(fc.assert(property, { seed: SEED + seed, numRuns }))
 }

@@ -37,7 +37,7 @@ export function reused(start: StartMembers): SessionPlace {
   })
   return {
     async members(t, count) {
-      const all = idle[count].pop() ?? (await start({ teardown: end => void ends.push(end) }, count))
+      const all = idle[count].pop() ?? (await start({ teardown: end => void ends.push(end as () => unknown) }, count))
       t.teardown(async () => {
         await until(() => {
           for (const { sessions } of all) for (const session of [...sessions]) void session.invalidate()

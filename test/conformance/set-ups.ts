@@ -224,7 +224,7 @@ async function simulated(
       let isSettled = false
       void Promise.allSettled([promise]).then(() => (isSettled = true))
       // Requests come over real sockets, so the real event loop must turn, too.
-      for (const startMs = sim.sim.now; !isSettled; ) {
+      for (const startMs = sim.sim.now; !isSettled;) {
         if (sim.sim.now - startMs > 120_000) throw new Error('Not settled after two simulated minutes')
         await sim.run(Math.max(5, sleepsUntilMs - sim.sim.now))
         await nextTurn()

@@ -44,7 +44,7 @@ const FAULTS: Record<string, Fault> = {
   'late proxy': { reason: /discovering/, lastsMs: 3_000, rule: 'tcp dport 4000 reject with tcp reset' },
   'wrong secret': { reason: /rejected/, lastsMs: STALL_MS, secret: 'the secret of another environment' },
   'failing DNS': { reason: /dns failure/, lastsMs: STALL_MS, stopsDns: true },
-  // From Node 24 on, the first message of TLS is already too large.
+  // The first message of TLS is already too large.
   'large packets': { reason: /state transfer|handshake timeout/, lastsMs: STALL_MS, rule: 'meta length > 1300 drop' },
   'large packets after the handshake': {
     reason: /state transfer/,

@@ -11,7 +11,7 @@ import { clusterSession, sessionOf } from 'tribeline/http'
 import { peakMiB } from '../../bench/harness/peak-memory.js'
 
 const [capBytes = 0, sessionBytes = 0] = process.argv.slice(2).map(Number)
-// The test sets the cap with `ulimit`, which needs no privileges. Node 20 reports only the cap of a container.
+// The test sets the cap with `ulimit`, which needs no privileges.
 process.constrainedMemory = () => capBytes
 const warnings: unknown[] = []
 process.on('warning', ({ code }: NodeJS.ErrnoException) => warnings.push(code))

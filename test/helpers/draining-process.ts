@@ -31,7 +31,7 @@ process.once('SIGTERM', async () => {
   runtime.pause()
   process.once('message', runtime.resume)
   const report = await cluster.drain({ server, graceMs: Number(graceMs) })
-  process.send?.({ report }, undefined, {}, () => process.disconnect())
+  process.send?.({ report }, undefined, {}, () => process.disconnect?.())
 })
 process.on('message', message => message === 'shutdown' && process.emit('SIGTERM'))
 server.listen(0, '127.0.0.1', () => process.send?.({ port: (server.address() as AddressInfo).port }))

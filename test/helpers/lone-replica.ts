@@ -34,7 +34,7 @@ export function loneReplica(
     changed === undefined ? {} : { changed },
   )
   const pass = (ms: number): void => {
-    for (const endMs = nowMs + ms; nowMs < endMs; ) {
+    for (const endMs = nowMs + ms; nowMs < endMs;) {
       nowMs += 100
       replica.tick()
     }

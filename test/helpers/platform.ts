@@ -21,14 +21,7 @@ const LACKING = {
 } satisfies Record<Feature, unknown>
 
 type Feature =
-  | 'SIGSTOP'
-  | 'SIGTERM'
-  | 'sh'
-  | 'ulimit'
-  | 'file modes'
-  | 'symbolic links'
-  | 'multicast'
-  | 'PID namespaces'
+  'SIGSTOP' | 'SIGTERM' | 'sh' | 'ulimit' | 'file modes' | 'symbolic links' | 'multicast' | 'PID namespaces'
 
 /** Declares a test of something that not every platform has. Where it is missing, AVA lists the test as skipped, with the reason. */
 export function testWith(feature: Feature): (title: string, body: Implementation<[]>) => void {

@@ -66,7 +66,7 @@ class RawPeer {
 
   constructor(t: ExecutionContext, { channel }: Cluster) {
     this.#socket.on('error', () => {})
-    this.#socket.on('data', bytes => {
+    this.#socket.on('data', (bytes: Buffer) => {
       this.#decoder.push(bytes)
       for (let frame = this.#decoder.next(); frame !== undefined; frame = this.#decoder.next())
         this.frames.push(decodeFrame(frame))

@@ -24,7 +24,7 @@ const LOOKS_OUT = 3
 /** And for merging it elsewhere. */
 const LOOKS_IN = 1
 
-/** Heap that finding a session, setting an attribute of 64 B and committing it asks for. It is 2,600 B on Node 20, and 2,730 on 26. */
+/** Heap that finding a session, setting an attribute of 64 B and committing it asks for. It is about 2,720 B. */
 const HEAP_OUT = 2_750
 const WRITE_HEAP = fileURLToPath(new URL('../helpers/write-heap.js', import.meta.url))
 

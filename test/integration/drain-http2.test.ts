@@ -171,7 +171,7 @@ test('a server that answers streams, not requests, is ended as well and its stre
   const cluster = await alone(t, runtime)
   const server = http2.createServer()
   let body = ''
-  server.on('stream', async stream => {
+  server.on('stream', async (stream: http2.ServerHttp2Stream) => {
     stream.respond({ ':status': 200 })
     for await (const text of stream.setEncoding('utf8')) body += text
     stream.end('done')

@@ -152,7 +152,7 @@ async function drainProcess(t: ExecutionContext, stop: (child: ChildProcess) => 
   const exit = once(child, 'exit')
   stop(child)
   let answers = 1
-  for (let status: number | undefined = 200; status !== 503; ) status = (await get(httpPort, '/ready', agent)).status
+  for (let status: number | undefined = 200; status !== 503;) status = (await get(httpPort, '/ready', agent)).status
   for (
     let reply = await get(httpPort, '/', agent, cookie);
     answers < 20;

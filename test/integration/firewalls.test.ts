@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { escapeSql, unescapeSql } from '../../lib/base/firewall-patterns.js'
 import { MEMBER_ID_RANDOM_BYTES, memberId } from '../../lib/channel/membership/member.js'
 import { writeToken } from '../../lib/sessions/session/write-token.js'
@@ -30,9 +30,9 @@ test('a cookie that was escaped names the same writes', t => {
   t.true(escaped > 0)
 })
 
-test('any text can be escaped for firewalls', t => {
+test('any text can be escaped for firewalls', async t => {
   const text = fc.string({ unit: fc.constantFrom('-', '0', 'x', 'X', 'a', '1f3', '~') })
-  fc.assert(fc.property(text, one => !REFUSED.test(escapeSql(one)) && unescapeSql(escapeSql(one)) === one))
+  await fc.assert(fc.property(text, one => !REFUSED.test(escapeSql(one)) && unescapeSql(escapeSql(one)) === one))
   t.is(escapeSql('a---0x1f3'), 'a-!-!-0!x1f3')
 })
 

@@ -3,7 +3,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { deserialize, serialize } from 'node:v8'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Server, type ServerOptions } from 'socket.io'
 import { io as connect } from 'socket.io-client'
 import { createCluster } from '../../lib/index.js'
@@ -81,10 +81,10 @@ test('Socket.IO: a failed start rejects requests, and wrong options throw', asyn
   t.throws(() => createAdapter({} as never, { parser: {} } as never), { message: /parser/ })
 })
 
-test('Socket.IO: binary data in a payload does not change how the rest is encoded', t => {
+test('Socket.IO: binary data in a payload does not change how the rest is encoded', async t => {
   const values = fc.anything({ withDate: true, withMap: true, withSparseArray: true, withNullPrototype: true })
   const bytes = Uint8Array.of(0, 1, 2).subarray(1)
-  fc.assert(
+  await fc.assert(
     fc.property(values, value => {
       t.deepEqual(fromPayload(toPayload([value, bytes])), [...fromPayload(toPayload([value])), Buffer.of(1, 2)])
     }),

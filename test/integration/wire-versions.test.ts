@@ -62,7 +62,7 @@ class Peer {
     const decoder = new FrameDecoder()
     this.#t.teardown(() => socket.destroy())
     socket.on('error', () => {})
-    socket.on('data', bytes => {
+    socket.on('data', (bytes: Buffer) => {
       decoder.push(bytes)
       for (let body = decoder.next(); body !== undefined; body = decoder.next()) {
         const frame = decodeFrame(body)

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import connectPgSimple from 'connect-pg-simple'
 import session from 'express-session'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import pg from 'pg'
 import { AdminService } from '../../lib/admin/index.js'
 import { connectPgSimpleLayout, postgresHome, postgresSchema } from '../../lib/backends/postgres/index.js'
@@ -156,7 +156,7 @@ test('any name, value and principal comes back whole', async t => {
     fc.integer(),
   )
   await fc.assert(
-    fc.asyncProperty(text, value, fc.oneof(text, fc.constantFrom(...odd)), async (name, given, principal) => {
+    fc.property(text, value, fc.oneof(text, fc.constantFrom(...odd)), async (name, given, principal) => {
       const session = a.sessions.create({ deferred: true }).set(`x${name}`, given)
       await a.users.login(session, principal)
       const found = await open(b, session.id)

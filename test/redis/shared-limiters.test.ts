@@ -1,6 +1,6 @@
 import { ThrottlerStorageRedisService } from '@nest-lab/throttler-storage-redis'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RateLimiterRedis, RateLimiterRes, type RateLimiterStoreAbstract } from 'rate-limiter-flexible'
 import { ThrottlerStorageTribeline } from '../../lib/state/nestjs-throttler.js'
 import { RateLimiterTribeline } from '../../lib/state/rate-limiter-flexible.js'
@@ -63,7 +63,7 @@ test.serial('rate-limiter-flexible gives the same results as with Redis, also to
     const options = { points: 3, duration: 2 * HOUR, keyPrefix: `limit ${index}`, ...setting }
     const theirs = new RateLimiterRedis({ ...options, storeClient: admin })
     const ours = clusters.map(cluster => new RateLimiterTribeline({ ...options, cluster }))
-    for (const [at, name, key, n] of fc.sample(step, { numRuns: 150, seed: SEED + index }))
+    for (const [at, name, key, n] of await fc.sample(step, { numRuns: 150, seed: SEED + index }))
       t.is(await outcome(calls[name]!(ours[at]!, key, n)), await outcome(calls[name]!(theirs, key, n)), name)
     for (const limiters of [ours, [theirs, theirs, theirs]]) {
       const burst = await Promise.allSettled(Array.from({ length: 30 }, (_, at) => limiters[at % 3]!.consume('burst')))

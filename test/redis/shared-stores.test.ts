@@ -2,7 +2,7 @@ import KeyvRedis from '@keyv/redis'
 import test from 'ava'
 import express from 'express'
 import { rateLimit, type Store } from 'express-rate-limit'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Keyv } from 'keyv'
 import { RedisStore } from 'rate-limit-redis'
 import request from 'supertest'
@@ -49,7 +49,7 @@ test.serial('Keyv gives the same results as with Redis', async t => {
     fc.constantFrom('a', 'b:c', 'ü'),
     fc.constantFrom<unknown>(0, '', null, { list: [1] }, Buffer.of(1)),
   )
-  for (const [[ours, theirs], name, key, value] of fc.sample(step, { numRuns: 1_000 })) {
+  for (const [[ours, theirs], name, key, value] of await fc.sample(step, { numRuns: 1_000 })) {
     t.deepEqual(await calls[name]!(ours, key, value), await calls[name]!(theirs, key, value), name)
   }
   for (const keyv of pairs[0]!) await keyv.set('short', 1, 100)

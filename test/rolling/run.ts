@@ -226,7 +226,7 @@ async function rollTo(stage: Stage, fleet: Fleet, { port, graceMs }: Front, amid
 
 /** Resolves when a request with the node's route reaches it through the balancer. */
 async function servesAgain(port: number, name: string): Promise<void> {
-  for (const deadline = Date.now() + BACK_WITHIN_MS; ; ) {
+  for (const deadline = Date.now() + BACK_WITHIN_MS; ;) {
     const headers = { cookie: `${ROUTE_COOKIE}=${name}`, connection: 'close' }
     const response = await fetch(`http://127.0.0.1:${port}/session`, { headers })
     const state = response.ok ? ((await response.json()) as CartState) : undefined

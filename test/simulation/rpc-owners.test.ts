@@ -1,5 +1,4 @@
 import test from 'ava'
-import { promiseWithFulfil } from '../../lib/base/promise-with-fulfil.js'
 import type { Cluster, RpcChannel, RpcError } from '../../lib/index.js'
 import { seeds } from '../helpers/seed.js'
 import { StateGroup } from '../helpers/state-group.js'
@@ -146,13 +145,13 @@ for (const caller of ['web', 'a']) {
     const { group, rpc, keyOf } = rooms()
     await group.inOrder('a', 'b', 'web')
     await group.run(100)
-    const { promise, fulfil } = promiseWithFulfil()
+    const { promise, resolve } = Promise.withResolvers<void>()
     rpc('a').handle(() => promise.then(() => 'slow'))
     const call = rpc(caller).callOwner(keyOf('a'), 0, { timeoutMs: 10_000 })
     await group.run(100)
     const left = group.node('a').leave()
     await group.run(3_000)
-    fulfil()
+    resolve()
     t.is(await group.within(100, call), 'slow')
     await group.within(500, left)
   })

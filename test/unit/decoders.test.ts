@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { getHeapStatistics } from 'node:v8'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SmallMap } from '../../lib/base/collections/small-map.js'
 import { ProtocolError } from '../../lib/base/errors.js'
 import { judgeHello } from '../../lib/channel/handshake.js'
@@ -252,18 +252,18 @@ for (const { name, samples, decode } of DECODERS) {
     for (const sample of samples) t.true(accepts(sample))
   })
 
-  test(`${name}: any bytes are accepted or refused with a ProtocolError`, t => {
-    fc.assert(
+  test(`${name}: any bytes are accepted or refused with a ProtocolError`, async t => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), bytes => void accepts(bytes)),
       { numRuns: RUNS },
     )
     t.pass()
   })
 
-  test(`${name}: the same for valid bytes that are cut off, changed, extended and repeated`, t => {
+  test(`${name}: the same for valid bytes that are cut off, changed, extended and repeated`, async t => {
     const steps = fc.array(damage(), { minLength: 1, maxLength: 4 })
     let refused = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...samples), steps, (sample, list) => {
         if (!accepts(damaged(sample, list))) refused++
       }),
@@ -287,7 +287,7 @@ for (const { name, samples, decode } of DECODERS) {
   })
 }
 
-test('a cookie: any text, even a signed one that is cut off or changed, gives a valid id or none', t => {
+test('a cookie: any text, even a signed one that is cut off or changed, gives a valid id or none', async t => {
   const cookie = new SessionCookie('sid', 'secret')
   const valid = cookie.issue('the-id', false).split(';')[0] ?? ''
   const text = fc.oneof(
@@ -298,7 +298,7 @@ test('a cookie: any text, even a signed one that is cut off or changed, gives a 
       return valid.slice(0, cut) + more + valid.slice(cut + (at % 3))
     }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(text, header => {
       const id = cookie.read(header, undefined).id
       t.true(id === undefined || id === 'the-id')

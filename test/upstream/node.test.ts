@@ -107,24 +107,6 @@ test('process.nextTick: the async resource is the entry of the queue, and create
   t.is(await printedBy(code, '--expose-gc'), 1)
 })
 
-test('V8: requests with a replaced prototype share a hidden class in dictionary mode, which we use before Node 24', async t => {
-  const code = `
-    import { IncomingMessage, ServerResponse } from 'node:http'
-    import { toDictionaryMode } from '${new URL('../../lib/web/http/requests/exchanges/dictionary-mode.js', import.meta.url)}'
-    // One type at a time: V8 caches these classes by a random hash, and two that collide evict each other.
-    const shared = [IncomingMessage, ServerResponse].map((type, at) => {
-      const prototype = Object.create(type.prototype)
-      const pairs = [1, 2].map(() => new IncomingMessage()).map(req => [req, new ServerResponse(req)])
-      const [one, two] = pairs.map(pair => Object.setPrototypeOf(pair[at], prototype))
-      for (const pair of pairs) toDictionaryMode(...pair)
-      one.added = two.added = true
-      return !%HasFastProperties(one) && %HaveSameMap(one, two)
-    })
-    console.log(JSON.stringify(shared))`
-  const isUsed = Number.parseInt(process.versions.node, 10) < 24
-  t.deepEqual(await printedBy(code, '--allow-natives-syntax'), [isUsed, isUsed])
-})
-
 test('withoutContext leaves every AsyncLocalStorage, even one in which it was loaded', async t => {
   const tenant = new AsyncLocalStorage<string>()
   const { withoutContext } = tenant.run('loader', () =>

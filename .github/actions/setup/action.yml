@@ -6,7 +6,7 @@ runs:
   steps:
     - run: git config --global --add safe.directory "$PWD"
       shell: bash
-    # For the other versions of Node, Valkey and MongoDB.
+    # For Valkey, MongoDB, Deno and Kubernetes.
     - uses: mamba-org/setup-micromamba@v2
       with:
         micromamba-version: 2.9.0-0

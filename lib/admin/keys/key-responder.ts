@@ -155,7 +155,7 @@ export class KeyResponder {
     progress: { done: number; share: number },
   ): Promise<number> {
     let skipped = 0
-    for (let from: number | undefined = 0; from !== undefined; ) {
+    for (let from: number | undefined = 0; from !== undefined;) {
       const batch = new Set<string>()
       const page = await this.#scan(named, match, from, stored => {
         // A counter that has been reset keeps its rows for a while.

@@ -164,7 +164,7 @@ function tomcatIndex(local: SessionIndex, store: RecordStore, member: TomcatMemb
     // The search below misses the logins of a member that is silent now. One that falls silent later shows in the receipts.
     const silent = member.hearsAll ? [] : await member.stillSilent()
     const receipts: Promise<SendReceipt>[] = []
-    for (let before = -1; receipts.length > before; ) {
+    for (let before = -1; receipts.length > before;) {
       before = receipts.length
       const [sessions = []] = (await local.byPrincipal([principal])).items
       for (const { key } of sessions.filter(one => !isSpared(one, except))) {

@@ -93,7 +93,7 @@ export class TimerWheel {
   }
 
   #clean(): void {
-    for (let checked = 0; checked < CLEANED_AT_ONCE && this.#toClean.length > 0; ) {
+    for (let checked = 0; checked < CLEANED_AT_ONCE && this.#toClean.length > 0;) {
       const slot = this.#toClean.pop()!
       const rows = this.#slots.get(slot) ?? []
       checked += rows.length

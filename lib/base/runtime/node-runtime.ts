@@ -52,8 +52,8 @@ export function createNodeRuntime(): Runtime {
   }
 }
 
-/** V8 does not report how much of the heap's limit is only for young objects. These are the largest defaults. */
-const YOUNG_BYTES = (Number.parseInt(process.versions.node, 10) <= 22 ? 48 : 192) * 2 ** 20
+/** V8 does not report how much of the heap's limit is only for young objects. This is the largest default. */
+const YOUNG_BYTES = 192 * 2 ** 20
 
 /** How much memory this process may use. */
 export function memoryOfProcess(): NonNullable<Runtime['memoryLimits']> {

@@ -88,7 +88,7 @@ export class CausalOrder {
   /** Delivers the batches that need not wait any more. Call it when a publisher has skipped batches. */
   release(): void {
     if (this.#queues.size === 0) return
-    for (let hasMoved = true; hasMoved; ) {
+    for (let hasMoved = true; hasMoved;) {
       hasMoved = false
       for (const queue of this.#queues.values())
         for (; queue.batches[0]?.causes.some(this.#isAwaited) === false; hasMoved = true) this.#deliverFirst(queue)

@@ -1,7 +1,6 @@
 import { LRUCache } from 'lru-cache'
 import { upTo } from '../../base/collections/up-to.js'
 import { ProtocolError } from '../../base/errors.js'
-import { promiseWithFulfil } from '../../base/promise-with-fulfil.js'
 import type { Clock } from '../../base/runtime/runtime.js'
 import { Scheduler, type Ticker } from '../../base/runtime/scheduler.js'
 import { LastTick } from '../../base/runtime/tick.js'
@@ -84,7 +83,7 @@ export class Stream implements StreamLink {
   #isTurnPlanned = false
   readonly #ticker: Ticker
   /** Set while a publisher waits for room. */
-  #room: { readonly promise: Promise<void>; fulfil(): void } | undefined
+  #room: { readonly promise: Promise<void>; resolve(): void } | undefined
   #hasEnded = false
 
   constructor(deps: StreamDeps) {
@@ -148,7 +147,7 @@ export class Stream implements StreamLink {
 
   whenRoom(): Promise<void> | undefined {
     if (this.#hasRoom()) return undefined
-    const room = (this.#room ??= promiseWithFulfil())
+    const room = (this.#room ??= Promise.withResolvers<void>())
     // Its end asks the members for their confirmations.
     this.#planTurn()
     return held(this.clock, room.promise)
@@ -209,7 +208,7 @@ export class Stream implements StreamLink {
   #wake(): void {
     if (this.#room === undefined) return
     if (this.#hasRoom()) {
-      this.#room.fulfil()
+      this.#room.resolve()
       this.#room = undefined
     } else for (const outgoing of this.#outgoing.values()) outgoing.ask()
   }
@@ -239,7 +238,7 @@ export class Stream implements StreamLink {
   #deliverOwn(): void {
     const backlog = this.#backlog
     // What a listener publishes meanwhile waits for the next turn.
-    for (const { end } = backlog; this.#localNext < end; ) {
+    for (const { end } = backlog; this.#localNext < end;) {
       if (this.#localNext >= backlog.oldest)
         this.#deliver(decodeNote(backlog.get(this.#localNext++)).batch!, this.local)
       else {

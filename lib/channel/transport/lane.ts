@@ -312,7 +312,7 @@ export class Lane {
       exceptions.length === 0 ? NONE_EXCEPTED : new Map(exceptions.map(({ number, reason }) => [number, reason]))
     const settled = this.#settled(received, applied)
     const ahead = this.#ahead(received)
-    for (let entry = settled; entry !== undefined; ) {
+    for (let entry = settled; entry !== undefined;) {
       const { after } = entry
       // An old entry must not keep a young one in memory.
       entry.after = undefined

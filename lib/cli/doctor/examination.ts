@@ -83,7 +83,7 @@ async function askAll(
   isUseful: (endpoint: Endpoint) => boolean,
 ): Promise<ProbeResponse[]> {
   const responses = new Map<string, ProbeResponse>()
-  for (let next = endpoints; next.length > 0; ) {
+  for (let next = endpoints; next.length > 0;) {
     const fresh = new Map(next.filter(isUseful).map(one => [endpointKey(one), one]))
     const asked = [...fresh].filter(([key]) => !responses.has(key)).slice(0, ASKED_MAX - responses.size)
     const round = await Promise.all(asked.map(([, one]) => ask(one)))

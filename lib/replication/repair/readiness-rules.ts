@@ -5,11 +5,7 @@ export type Failure = Omit<DiscoveryFailure, 'reason'> & { readonly reason: Disc
 
 /** The kinds of {@link Obstacle}. */
 export type Reason =
-  | Exclude<Failure['reason'], 'refused'>
-  | 'state transfer'
-  | 'peer not ready'
-  | 'discovering'
-  | 'no session server'
+  Exclude<Failure['reason'], 'refused'> | 'state transfer' | 'peer not ready' | 'discovering' | 'no session server'
 
 /** Why a new member may lack sessions. */
 export interface Obstacle<Why = Reason> {

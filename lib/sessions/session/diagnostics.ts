@@ -8,8 +8,8 @@ export const debug: debugging.Debugger = debugging('tribeline:sessions')
 
 type LoadSource = 'middleware' | 'routeCookie' | 'store'
 
-const loads = tracingChannel<unknown, TraceMessage & { readonly source: LoadSource }>('tribeline.session.load')
-const commits = tracingChannel<unknown, TraceMessage & { readonly bytes: number }>('tribeline.session.commit')
+const loads = tracingChannel<TraceMessage & { readonly source: LoadSource }>('tribeline.session.load')
+const commits = tracingChannel<TraceMessage & { readonly bytes: number }>('tribeline.session.commit')
 
 /** Publishes the start of a load. Undefined if nobody subscribes. */
 export function traceLoad(source: LoadSource): EndTrace | undefined {

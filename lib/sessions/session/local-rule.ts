@@ -3,10 +3,7 @@
  * `sessionAttributeNameFilter` selects those that are.)
  */
 export type AttributeFilter =
-  | string
-  | RegExp
-  | readonly (string | RegExp)[]
-  | ((name: string, value: unknown) => boolean)
+  string | RegExp | readonly (string | RegExp)[] | ((name: string, value: unknown) => boolean)
 
 /** Decides which attribute values stay on this member and are not replicated. */
 export class LocalRule {

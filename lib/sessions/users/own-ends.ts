@@ -9,7 +9,7 @@ const caller = processWide('own-ends.caller', () => new AsyncLocalStorage<Listen
 
 /**
  * From now on, the running request hears of its own calls that end sessions. `Users` gets no request, so this needs an
- * AsyncLocalStorage. That slows all promises of the process on Node 20 and 22, so pass a listener only if it is needed.
+ * AsyncLocalStorage. That costs time, so pass a listener only if it is needed.
  */
 export function hearOwnEnds(listener: Listener | undefined): void {
   // The requests of one connection share their context, so the listener of an earlier one must go.

@@ -15,7 +15,7 @@ export async function* piecesOf(path: string, start = 0): AsyncGenerator<Uint8Ar
   const file = await open(path)
   const buffer = Buffer.allocUnsafe(PIECE_BYTES)
   try {
-    for (let at = start; ; ) {
+    for (let at = start; ;) {
       const { bytesRead } = await file.read(buffer, 0, PIECE_BYTES, at)
       if (bytesRead === 0) return
       at += bytesRead

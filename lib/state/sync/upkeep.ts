@@ -79,7 +79,7 @@ export class Upkeep implements Evictable {
     for (let left = 2; left > 0 && table.shown.size > maxSize; left--) this.#shrink()
     if (!budget.parts.has(this) || budget.excessBytes <= 0) return
     const goalBytes = budget.excessBytes - 2 * (blockBytes + ROW_BYTES)
-    for (let left = SLICE; left > 0 && budget.excessBytes > goalBytes && budget.debtor?.free() === true; ) left--
+    for (let left = SLICE; left > 0 && budget.excessBytes > goalBytes && budget.debtor?.free() === true;) left--
   }
 
   free(): boolean {

@@ -58,7 +58,7 @@ export class Block {
     const { bytes } = this
     // Most keys are short and ASCII, and this loop is then faster than a call into Node.js.
     let keyBytes = 0
-    for (let code = 0; keyBytes < key.length && (code = key.charCodeAt(keyBytes)) < 128; )
+    for (let code = 0; keyBytes < key.length && (code = key.charCodeAt(keyBytes)) < 128;)
       bytes[ID_AT + keyBytes++] = code
     if (keyBytes < key.length) keyBytes = bytes.write(key, ID_AT)
     bytes.writeUInt32LE(keyBytes + tailBytes)
@@ -166,7 +166,7 @@ export class RowReader implements RowVersion {
 
 /** Whether one of these rows is a tombstone. @throws {ProtocolError} */
 export function hasRemoval(rows: Buffer, shape: RowShape): boolean {
-  for (const row = new RowReader(rows, shape); row.next(); ) if (row.end === REMOVED) return true
+  for (const row = new RowReader(rows, shape); row.next();) if (row.end === REMOVED) return true
   return false
 }
 

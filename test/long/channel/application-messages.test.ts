@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { deflateRawSync } from 'node:zlib'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Fragments } from '../../../lib/channel/fragments.js'
 import {
   type Cluster,
@@ -154,9 +154,12 @@ test('unfinished messages have a bound in memory and in time, whatever the piece
   const { sim, a } = await group()
   const fragments = new Fragments(sim.member('a').runtime.clock, 1_000)
   const word = fc.constantFrom(0, 1, 2, 5, 1_000, 2_000, 2 ** 32 - 1)
-  for (const [number, size, offset, tail] of fc.sample(fc.tuple(fc.nat(50), word, word, fc.uint8Array({ max: 3 })), {
-    numRuns: 5_000,
-  })) {
+  for (const [number, size, offset, tail] of await fc.sample(
+    fc.tuple(fc.nat(50), word, word, fc.uint8Array({ max: 3 })),
+    {
+      numRuns: 5_000,
+    },
+  )) {
     const piece = Buffer.concat([Buffer.from(Uint32Array.of(number, size, offset).buffer).swap32(), tail])
     fragments.receive(piece, a.channel.local, ({ payload }) => {
       t.is(payload.length, size)

@@ -32,10 +32,7 @@ async function calmGroup(size: number, seed: number, options: ClusterOptions = {
       const interceptors = [dispatch(), tcpFailureDetector(), loss]
       const cluster = await createCluster({ name, runtime, interceptors, ...options })
       for (const event of ['memberDisappeared', 'memberSilent'] as const)
-        cluster.channel.on(
-          event,
-          (member: { name: string }) => void events.set(`${event} ${name} ${member.name}`, sim.sim.now),
-        )
+        cluster.channel.on(event, (...[member]) => void events.set(`${event} ${name} ${member.name}`, sim.sim.now))
       open?.(cluster)
       return cluster
     },

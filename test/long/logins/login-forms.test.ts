@@ -1,6 +1,5 @@
 import { promisify } from 'node:util'
 import test from 'ava'
-import { promiseWithFulfil } from '../../../lib/base/promise-with-fulfil.js'
 import type { RequestSession } from '../../../lib/web/http/index.js'
 import { AccountSite, type Handler } from '../../conformance/account-site.js'
 import { acrossSetUps } from '../../conformance/across-set-ups.js'
@@ -143,11 +142,11 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
       for (const end of [session => session().logout(), () => group.web[0].users.endAll('ann')] as Handler[]) {
         const jar = await visitor(site, 'ann')
         const ofSlow = new Map(jar)
-        const check = promiseWithFulfil()
+        const check = Promise.withResolvers<void>()
         const slow = site.send(ofSlow, session => check.promise.then(() => session().login('ann', LIST)))
         await site.visit(jar, session => group.sleep(20).then(() => session().login('ann', LIST)))
         await site.visit(jar, end)
-        await group.elapse(200).then(check.fulfil)
+        await group.elapse(200).then(check.resolve)
         await group.settled(slow)
         t.deepEqual(await site.visit(ofSlow, show), ['ann', ''], String(end))
       }

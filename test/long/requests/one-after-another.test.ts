@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { DeltaManagerOptions } from '../../../lib/sessions/session/delta-manager-options.js'
 import type { Session } from '../../../lib/sessions/session/session.js'
 import { oneManager } from '../../helpers/session-managers.js'
@@ -69,9 +69,9 @@ for (const options of INDIFFERENT) {
   const title = JSON.stringify(options, (_key, value) =>
     value instanceof RegExp || typeof value === 'function' ? String(value) : value,
   )
-  test(`requests one after another see the same with these options as without: ${title}`, t => {
+  test(`requests one after another see the same with these options as without: ${title}`, async t => {
     const [withOptions, without] = [oneManager(options), oneManager({})]
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), steps => {
         t.deepEqual(run(withOptions, steps), run(without, steps))
       }),

@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:http'
 import { promisify } from 'node:util'
 import test from 'ava'
 import express, { type Request, type RequestHandler } from 'express'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import sinon from 'sinon'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
@@ -234,11 +234,10 @@ for (const api of sampleOf(['middleware', 'drop-in'] as const)) {
       taken += shortcut.returnValues.filter(Boolean).length
     }
     const stepLists = fc.array(steps, { minLength: 40, maxLength: 60 })
-    await fc.assert(fc.asyncProperty(setUps, stepLists, isSame), {
-      examples: [[USUAL, [{ incident: 'round robin' }, ...fc.sample(steps, 100)]]],
+    await fc.assert(fc.property(setUps, stepLists, isSame), {
+      examples: [[USUAL, [{ incident: 'round robin' }, ...(await fc.sample(steps, { numRuns: 100 }))]]],
       numRuns: 1 + seeds(8).length,
       endOnFailure: true,
-      includeErrorInReport: true,
     })
     t.true(taken > 0)
   })

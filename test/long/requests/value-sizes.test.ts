@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import test, { type ExecutionContext } from 'ava'
 import theirs from 'express-session'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { APART_BYTES } from '../../../lib/channel/wire/hot-frames.js'
 import { POOLED_BYTES_MAX } from '../../../lib/channel/wire/value-memory.js'
 import { PART_BYTES, WHOLE_BYTES_MAX } from '../../../lib/replication/messages/fragments.js'
@@ -78,7 +78,9 @@ for (const members of [1, 2]) {
       const steps = fc.array(stepAround(size, members), { minLength: 16, maxLength: 16 })
       // The cache of decoded values ends at this size.
       const numRuns = size === POOLED_BYTES_MAX ? 10 : 1
-      await t.notThrowsAsync(fc.assert(fc.asyncProperty(steps, isSame), { seed: SEED + size, numRuns, unbiased: true }))
+      await t.notThrowsAsync(
+        fc.assert(fc.property(steps, isSame), { seed: SEED + size, numRuns, plugins: [fc.unbiased()] }),
+      )
     }
   })
 }

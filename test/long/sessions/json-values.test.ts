@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { StateGroup } from '../../helpers/state-group.js'
 
 const NAMES = [
@@ -69,7 +69,7 @@ test('any result of JSON.parse survives a session, a map and publish, and affect
     for (const value of [...stored, received.pop()]) assert.equal(exactly(value), exactly(JSON.parse(json)))
   }
 
-  const property = fc.asyncProperty(fc.oneof(jsonWith('__proto__'), jsonWith('__proto_')), async json => {
+  const property = fc.property(fc.oneof(jsonWith('__proto__'), jsonWith('__proto_')), async json => {
     await check(json)
     await check('{"user":"ann"}')
     assert.deepEqual(builtIns(), before)

@@ -5,8 +5,8 @@ import { promisify } from 'node:util'
 import test from 'ava'
 
 const CAP_MIB = 512
-/** From Node 24 on, `ulimit -d` also counts the addresses that V8 reserves for code. They take no memory. */
-const CODE_RANGE_MIB = Number.parseInt(process.versions.node, 10) >= 24 ? 512 : 0
+/** `ulimit -d` also counts the addresses that V8 reserves for code. They take no memory. */
+const CODE_RANGE_MIB = 512
 const SERVER = fileURLToPath(new URL('../../helpers/crawled-server.js', import.meta.url))
 
 function crawl(): Promise<{ stdout: string }> {

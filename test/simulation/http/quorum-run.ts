@@ -104,9 +104,9 @@ export async function runQuorum(seed: number, { names, sessions }: QuorumSetUp):
       }
       await group.run(random.between(1, STEP_MS))
     }
-    for (const endMs = group.sim.now + FAULT_MS; group.sim.now < endMs; ) await step()
+    for (const endMs = group.sim.now + FAULT_MS; group.sim.now < endMs;) await step()
     group.heal()
-    for (const endMs = group.sim.now + QUORUM_LEASE_MS; group.sim.now < endMs; ) await step()
+    for (const endMs = group.sim.now + QUORUM_LEASE_MS; group.sim.now < endMs;) await step()
   }
   return [...broken]
 }

@@ -27,16 +27,7 @@ export interface Page {
 }
 
 export type Action =
-  | 'read'
-  | 'write'
-  | 'keep'
-  | 'changeId'
-  | 'logout'
-  | 'message'
-  | 'passport'
-  | 'login'
-  | 'loginAnew'
-  | 'endAll'
+  'read' | 'write' | 'keep' | 'changeId' | 'logout' | 'message' | 'passport' | 'login' | 'loginAnew' | 'endAll'
 
 const secret = 'signs the cookies of the login site'
 const principalOf = (session: { readonly user?: string }): string | undefined => session.user

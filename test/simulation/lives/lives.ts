@@ -49,7 +49,7 @@ export async function runLives(
     }
   }
   let darkAtMs = -Infinity
-  for (let life = 0; parts.length < PARTS && visitors.faults.length === 0; ) {
+  for (let life = 0; parts.length < PARTS && visitors.faults.length === 0;) {
     const starts = { count: 0, bytes: 0, slowestMs: 0 }
     const plainStarts = { count: 0, ms: 0 }
     const start = async (role: Role): Promise<void> => {

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { globOf } from '../../../lib/base/glob.js'
 
 const CASES: readonly (readonly [pattern: string, text: string, matches: boolean])[] = [
@@ -24,9 +24,9 @@ test('a glob matches the whole text', t => {
   for (const [pattern, text, matches] of CASES) t.is(globOf(pattern)(text), matches, `${pattern} ${text}`)
 })
 
-test('a glob agrees with a regular expression, also if it is longer than a word of bits', t => {
+test('a glob agrees with a regular expression, also if it is longer than a word of bits', async t => {
   const of = (...units: string[]) => fc.string({ unit: fc.constantFrom(...units), maxLength: 8 })
-  fc.assert(
+  await fc.assert(
     fc.property(of('a', 'b', '*', '?'), fc.array(of('a', 'b')), fc.nat(70), (end, texts, length) => {
       const pattern = 'a'.repeat(length) + end
       const expression = new RegExp(`^${pattern.replaceAll('?', '.').replaceAll('*', '.*')}$`)

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { find, isReached, median, medianRows, nameOf, percentile, ratio } from '../../../bench/harness/bench.js'
 
 test('median and percentile: of nothing null, else as in the books', t => {
@@ -13,8 +13,8 @@ test('median and percentile: of nothing null, else as in the books', t => {
   t.is(percentile([1, 2, 3, 4], 1), 4)
 })
 
-test('half of the values lie on each side of the median', t => {
-  fc.assert(
+test('half of the values lie on each side of the median', async t => {
+  await fc.assert(
     fc.property(fc.array(fc.integer(), { minLength: 1 }), values => {
       const middle = median(values) as number
       const below = values.filter(value => value < middle).length

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Dated, Deadlines } from '../../../lib/channel/deadlines.js'
 import { VirtualClock } from '../../helpers/virtual-clock.js'
 
@@ -16,9 +16,9 @@ class Told extends Dated {
   }
 }
 
-test('each is timed out once, when its time is up, unless it was removed before', t => {
+test('each is timed out once, when its time is up, unless it was removed before', async t => {
   const one = fc.record({ atMs: fc.nat(50), timeoutMs: fc.integer({ min: 1, max: 30 }), removedAfterMs: fc.nat(60) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(one, { maxLength: 60 }), plans => {
       const clock = new VirtualClock()
       const deadlines = new Deadlines(clock)

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Member } from '../../../lib/channel/membership/member.js'
 import { SendTracker } from '../../../lib/channel/send-tracker.js'
 import type { SendReceipt } from '../../../lib/channel/topic.js'
@@ -70,13 +70,13 @@ test('received does not count as applied, and silence is unknown', t => {
   ])
 })
 
-test('property: one receipt, and met only with enough distinct acknowledgements', t => {
+test('property: one receipt, and met only with enough distinct acknowledgements', async t => {
   const word = fc.tuple(
     fc.constantFrom(...members),
     fc.constantFrom<MemberOutcome>('received', 'applied', 'rejected', 'deferred', 'disappeared', 'queue-full'),
   )
   const copies = fc.oneof(fc.constant('all' as const), fc.nat(4))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(word), copies, fc.constantFrom('received', 'applied'), (words, wanted, ack) => {
       const [tracker, receipts] = track(members, ack, wanted)
       const heard = new Set<Member>()

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { keyIn, keyText, valueText } from '../../../lib/cli/key-text.js'
 import { testWith } from '../../helpers/platform.js'
 
@@ -27,8 +27,8 @@ test('an ordinary key is printed as it is', t => {
   for (const key of ['ann_192.0.2.7', 'user:7/cart', 'zoë@example.com', '::1', '-1']) t.is(keyText(key), key)
 })
 
-test('each printed key can be read again, and has no control characters', t => {
-  fc.assert(
+test('each printed key can be read again, and has no control characters', async t => {
+  await fc.assert(
     fc.property(fc.oneof(fc.constantFrom(...ODD), fc.string({ unit: 'binary' }), fc.string()), key => {
       const text = keyText(key)
       t.notRegex(text, /[\p{C}\p{Zl}\p{Zp}]|^'?--/u)

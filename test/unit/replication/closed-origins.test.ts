@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { memberId } from '../../../lib/channel/membership/member.js'
 import { decodeMessage, encodeMessage } from '../../../lib/replication/messages/message-codec.js'
 import type { ReplicationMessage } from '../../../lib/replication/messages/messages.js'
@@ -103,8 +103,8 @@ test('two seen-sets are at odds if one has closed an origin of which the other k
   t.false(closed.isAtOdds(closed.digest()))
 })
 
-test('seen-sets with closed origins can be joined in any order and repeatedly', t => {
-  fc.assert(
+test('seen-sets with closed origins can be joined in any order and repeatedly', async t => {
+  await fc.assert(
     fc.property(fc.array(step), fc.array(step), fc.array(step), (a, b, c) => {
       const digests = [a, b, c].map(steps => build(steps).digest())
       const joined = (order: readonly number[]): string => {
@@ -128,8 +128,8 @@ test('seen-sets with closed origins can be joined in any order and repeatedly', 
   t.pass()
 })
 
-test('a delta that was seen stays seen', t => {
-  fc.assert(
+test('a delta that was seen stays seen', async t => {
+  await fc.assert(
     fc.property(fc.array(step), fc.array(step), (a, b) => {
       const set = build(a)
       const before = LIVES.flatMap(life => [1, 2, 3, 4, 5, 6].filter(seq => set.has(life, seq)).map(seq => [life, seq]))

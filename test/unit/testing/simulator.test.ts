@@ -1,11 +1,11 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { EventHeap } from '../../../lib/testing/event-heap.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { Simulator } from '../../../lib/testing/simulator.js'
 
-test('events run by time, and in the order of scheduling when the times are equal', t => {
-  fc.assert(
+test('events run by time, and in the order of scheduling when the times are equal', async t => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(20)), times => {
       const heap = new EventHeap()
       for (const [order, atMs] of times.entries()) heap.push({ atMs, order, kind: '', node: '', run: undefined })
@@ -84,8 +84,8 @@ test('the trace tells equal runs from different ones', async t => {
   t.not(await trace(1), await trace(2))
 })
 
-test('random streams repeat by seed, differ between forks and keep their ranges', t => {
-  fc.assert(
+test('random streams repeat by seed, differ between forks and keep their ranges', async t => {
+  await fc.assert(
     fc.property(fc.integer(), fc.nat(50), (seed, length) => {
       const a = new SimRandom(seed)
       const b = new SimRandom(seed)

@@ -16,7 +16,7 @@ export function readLog(bytes: Buffer): { records: Buffer[]; end: number } {
   const records: Buffer[] = []
   let fragments: Buffer[] = []
   let end = 0
-  for (let at = 0; at + LOG_HEADER_BYTES <= bytes.length; ) {
+  for (let at = 0; at + LOG_HEADER_BYTES <= bytes.length;) {
     const next = at + LOG_HEADER_BYTES + bytes.readUInt16LE(at + 4)
     if (next > bytes.length || bytes.readUInt32LE(at) !== checksum(bytes, at + 6, next)) break
     const type = bytes[at + 6]
@@ -45,7 +45,7 @@ export function readManifest(bytes: Buffer): Manifest {
   let log = 0
   const tables = new Set<number>()
   for (const edit of readLog(bytes).records) {
-    for (const cursor = new Cursor(edit); cursor.at < edit.length; ) {
+    for (const cursor = new Cursor(edit); cursor.at < edit.length;) {
       const tag = cursor.varint()
       const value = cursor.varint()
       if (tag === EDIT.comparator) cursor.take(value)
@@ -88,7 +88,7 @@ function blockAt(table: Buffer, handle: Cursor): { bytes: Buffer; isCompressed: 
 
 function* valuesOf(block: Buffer): Iterable<Buffer> {
   const restarts = block.readUInt32LE(block.length - 4)
-  for (const cursor = new Cursor(block); cursor.at < block.length - 4 * (restarts + 1); ) {
+  for (const cursor = new Cursor(block); cursor.at < block.length - 4 * (restarts + 1);) {
     const [, keyBytes, valueBytes] = [cursor.varint(), cursor.varint(), cursor.varint()]
     cursor.take(keyBytes)
     yield cursor.take(valueBytes)
@@ -99,7 +99,7 @@ function* valuesOf(block: Buffer): Iterable<Buffer> {
 function uncompress(bytes: Buffer): Buffer {
   const cursor = new Cursor(bytes)
   const output = Buffer.alloc(cursor.varint())
-  for (let at = 0; at < output.length; ) {
+  for (let at = 0; at < output.length;) {
     const tag = cursor.uint(1)
     const [kind, size] = [tag & 3, tag >> 2]
     if (kind === 0) at += cursor.take(1 + (size < 60 ? size : cursor.uint(size - 59))).copy(output, at)

@@ -62,7 +62,7 @@ export class LargeRecords {
   async fetch({ ticket, length }: Offer, owner: MemberId, leftMs: () => number): Promise<Uint8Array | undefined> {
     if (length > MESSAGE_BYTES_MAX) return undefined
     const slices: Uint8Array[] = []
-    for (let offset = 0; offset < length; ) {
+    for (let offset = 0; offset < length;) {
       const request: SliceRequest = { kind: 'slice', ticket, offset }
       const { replies } = await this.#rpc.request(request, { to: [owner], timeoutMs: Math.max(1, leftMs()) })
       const slice = replies[0]?.value

@@ -200,7 +200,7 @@ export class RedisLink {
     attempt: (to: Connection, isAsking: boolean) => Promise<T>,
   ): Promise<T> {
     let target: { readonly endpoint: Endpoint; readonly isAsking: boolean } | undefined
-    for (let [redirects, waits, repeats] = [0, 0, 0]; ; ) {
+    for (let [redirects, waits, repeats] = [0, 0, 0]; ;) {
       while (this.#discovering !== undefined) await this.#discovering
       const endpoint = target?.endpoint ?? findPrimary()
       if (this.#isClosed) throw new DatabaseUnavailableError('the connection was closed')

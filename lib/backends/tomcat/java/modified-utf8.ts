@@ -24,7 +24,7 @@ export function decodeUtf(bytes: Buffer): string {
   if (isAscii(bytes)) return bytes.toString('latin1')
   const units = Buffer.allocUnsafe(bytes.length * 2)
   let length = 0
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const first = bytes[at++] as number
     const more = first < 0x80 ? 0 : first >> 5 === 6 ? 1 : first >> 4 === 14 ? 2 : Infinity
     if (at + more > bytes.length) throw new UnreadableError('a text has a wrong encoding')

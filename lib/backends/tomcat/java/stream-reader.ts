@@ -39,7 +39,7 @@ export class TooManyValuesError extends UnreadableError {}
 
 /** Calls `read` with a reader of the stream. If the stream makes no sense, it calls it again with other {@link FieldGuesses}. */
 export function readStream<T>(bytes: Buffer, read: (reader: JavaReader) => T, valuesMax?: number): T {
-  for (const guesses = new FieldGuesses(); ; ) {
+  for (const guesses = new FieldGuesses(); ;) {
     const reader = new JavaReader(bytes, valuesMax, guesses)
     try {
       return read(reader)

@@ -70,7 +70,7 @@ export class StateDonor {
     let delivered: Promise<unknown> | undefined
     while (rest.length > 0) {
       const block: SessionInState[] = []
-      for (let bytes = 0; bytes < BLOCK_BYTES && rest.length > 0; ) {
+      for (let bytes = 0; bytes < BLOCK_BYTES && rest.length > 0;) {
         const held = rest.pop() as HeldSession
         // The change that could not be read may have been a logout.
         if (!table.byKey.has(held.key) || held.isUnreadable || table.hasExpired(held)) continue

@@ -104,7 +104,7 @@ export class StateFetch {
     peers.lastLoss = undefined
     peers.ping(donor)
     let isAsked = false
-    for (let waitedMs = 0; ; ) {
+    for (let waitedMs = 0; ;) {
       const failure = this.#isFull
         ? 'too much has arrived at once. Raise --max-old-space-size'
         : this.#failures.get(donor)

@@ -80,7 +80,7 @@ function shared<T>(make: (value: T) => JavaNode): (value: T) => JavaNode {
  */
 export function* decodeState(data: Buffer, valuesMax?: number): Generator<SessionInState | undefined> {
   let [yielded, restAt] = [0, 0]
-  for (const guesses = new FieldGuesses(); ; ) {
+  for (const guesses = new FieldGuesses(); ;) {
     const reader = new JavaReader(data, valuesMax, guesses)
     try {
       let count = 0

@@ -65,7 +65,7 @@ export class FrameSplitter {
 
   /** Calls `onBody` for each frame that these bytes complete. After an UnreadableError the connection is useless. */
   push(bytes: Uint8Array, onBody: (body: Buffer) => void): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const part = this.#part
       const piece = bytes.subarray(at, at + part.length - this.#filled)
       part.set(piece, this.#filled)

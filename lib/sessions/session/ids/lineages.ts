@@ -192,7 +192,7 @@ export class Lineages {
   endHere(lineage: string): void {
     if (this.#toEnd.size === 0) this.#deps.clock.soon(() => this.#endCopies())
     // In a database, each new id begins a lineage that is named after it. A slow request can still hold the session under an earlier id.
-    for (let name: string | undefined = lineage; name !== undefined && !this.#toEnd.has(name); ) {
+    for (let name: string | undefined = lineage; name !== undefined && !this.#toEnd.has(name);) {
       this.table.edit(name).hasEnded = true
       this.#toEnd.add(name)
       name = this.table.get(name.slice(name.indexOf('.') + 1))?.renamedFrom

@@ -9,7 +9,7 @@ interface Watchable {
 /** In a GOAWAY frame, this number means that all streams already on their way are still served. */
 const LAST_STREAM_ID = 2 ** 31 - 1
 
-/** Servers whose HTTP/2 connections are known. Node has no list of them, and Node 20 and 22 never close idle ones. */
+/** Servers whose HTTP/2 connections are known. Node has no list of them. */
 const WATCHED = processWide('http2Connections', () => new WeakMap<object, Http2Connections>())
 
 /** The open HTTP/2 connections of one server. A server without HTTP/2 has none. */

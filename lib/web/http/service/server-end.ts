@@ -59,7 +59,7 @@ export class ServerEnd {
         connections(server, count => {
           this.#http2?.destroy()
           // An HTTP/2 server that also accepts HTTP/1 has such connections, but lacks this method.
-          // An `import` of the module would load Node's WebSocket client at each start: 0.3 s on Node 26.
+          // An `import` of the module would load Node's WebSocket client at each start, which takes 0.3 s.
           const { closeAllConnections = process.getBuiltinModule('node:http').Server.prototype.closeAllConnections } =
             server
           closeAllConnections.call(server as Server)

@@ -62,7 +62,7 @@ const calling = processWide('store-visit.calling', () => new AsyncLocalStorage<S
 
 /**
  * Calls `next`, and lets the stores know the client's last writes. Session libraries do not pass the request to the store.
- * Without `tokens` that is left out, because on Node 20 and 22 it costs 15 to 20 µs.
+ * Without `tokens` that is left out, because there is nothing to tell.
  */
 export function withClientWrites<T>(tokens: readonly string[] | undefined, req: object, next: () => T): T {
   return tokens === undefined ? next() : calling.run(Object.assign(visitOf(req), { tokens }), next)

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import sinon from 'sinon'
 import {
   box,
@@ -63,8 +63,8 @@ function graphOf(plan: readonly (readonly [(typeof KINDS)[number], number, numbe
   return nodes[0] as JavaObject
 }
 
-test('a change in a graph leaves its other objects and all references as they are', t => {
-  fc.assert(
+test('a change in a graph leaves its other objects and all references as they are', async t => {
+  await fc.assert(
     fc.property(plans, plan => {
       const old = store(graphOf(plan, 0))
       const root = read(old)
@@ -121,7 +121,7 @@ test('the sessions behind one that cannot be read are known by their ids', t => 
   t.deepEqual(ids, [`${'1'.repeat(32)}.java1`, `${'2'.repeat(32)}.java1`])
 })
 
-test('classes that write their fields late are read in any order', t => {
+test('classes that write their fields late are read in any order', async t => {
   const late = (name: string, count: number, first: number): JavaNode =>
     javaObject(defineClass(name, '1', { a: 'I', b: 'J' }, WRITES), {
       before: Array.from({ length: count }, (_, at) => javaString(`${name}${at}`)),
@@ -130,7 +130,7 @@ test('classes that write their fields late are read in any order', t => {
     })
   // The first field of E could also be a `null`.
   const nodes = [late('A', 5, 1), late('E', 3, 0x70000000), late('B', 1, 7), javaString('plain')]
-  for (const order of fc.sample(fc.array(fc.constantFrom(...nodes), { maxLength: 9 }), { numRuns: 60 })) {
+  for (const order of await fc.sample(fc.array(fc.constantFrom(...nodes), { maxLength: 9 }), { numRuns: 60 })) {
     const sessions = [...decodeState(stateOf(...order))].flatMap(one => one?.[0].attributes.get('a') ?? [])
     t.deepEqual(sessions, order.map(store))
   }

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   box,
   defineClass,
@@ -48,7 +48,7 @@ test('values become what Java itself writes', t => {
   t.is(toJavaScript(read(vector('ser_string_unicode'))), 'héllo € 😀 \0 end')
 })
 
-test('a value of JavaScript comes back from Java', t => {
+test('a value of JavaScript comes back from Java', async t => {
   const { value } = fc.letrec(tie => ({
     value: fc.oneof(
       { maxDepth: 3 },
@@ -63,7 +63,7 @@ test('a value of JavaScript comes back from Java', t => {
       tie('value').map(one => new Map([[1, one]])),
     ),
   }))
-  fc.assert(fc.property(value, one => void t.deepEqual(toJavaScript(restore(store(java(one)))), one)))
+  await fc.assert(fc.property(value, one => void t.deepEqual(toJavaScript(restore(store(java(one)))), one)))
 })
 
 test('a number keeps its type, or is refused', t => {

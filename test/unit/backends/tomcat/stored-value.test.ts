@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { box, defineClass, javaList, javaObject, javaString } from '../../../../lib/backends/tomcat/java/classes.js'
 import { encodeUtf } from '../../../../lib/backends/tomcat/java/modified-utf8.js'
 import { restore, store } from '../../../../lib/backends/tomcat/java/stored-value.js'
@@ -9,9 +9,9 @@ import { type JavaObject, textOf, valuesOf } from '../../../../lib/backends/tomc
 import { actionOf, decodeDelta, encodeDelta } from '../../../../lib/backends/tomcat/sessions/delta.js'
 import { anyText } from '../../../helpers/any-text.js'
 
-test('every string is stored as the stream that Java would write', t => {
+test('every string is stored as the stream that Java would write', async t => {
   const edges = fc.constantFrom('\0', 'é', '\ud800', 'a'.repeat(200), 'a'.repeat(65_535), 'a'.repeat(65_536))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(edges, fc.string(), anyText()), text => {
       const stored = store(javaString(text))
       t.true(stored.endsWith(encodeUtf(text).toString('latin1')))
@@ -28,10 +28,10 @@ test('two versions of a class with one name and serialVersionUID are not mixed u
   }
 })
 
-test('a value of a delta is stored alike, whether it is the first one or refers to earlier ones', t => {
+test('a value of a delta is stored alike, whether it is the first one or refers to earlier ones', async t => {
   const number = box('int', 7)
   const values = [number, javaList([number, javaString('a'), number]), javaString('é'), box('long', 7n)].map(store)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.shuffledSubarray(values), chosen => {
       const actions = chosen.map((value, at) => actionOf('attribute', value, `name${at}`))
       t.deepEqual(decodeDelta(encodeDelta('ID', actions)), actions)

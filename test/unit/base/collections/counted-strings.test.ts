@@ -1,10 +1,10 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { CountedStrings } from '../../../../lib/base/collections/counted-strings.js'
 
-test('a text keeps its number while it is in use, and the numbers stay small', t => {
+test('a text keeps its number while it is in use, and the numbers stay small', async t => {
   const step = fc.tuple(fc.constantFrom('a', 'b', 'c', 'd'), fc.boolean())
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 100 }), steps => {
       const texts = new CountedStrings()
       const model = new Map<string, { readonly number: number; uses: number }>()

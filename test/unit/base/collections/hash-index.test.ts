@@ -1,13 +1,13 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { HashIndex } from '../../../../lib/base/collections/hash-index.js'
 
-test('an index finds what a Map would, however many numbers share a hash', t => {
+test('an index finds what a Map would, however many numbers share a hash', async t => {
   const tables = fc.constantFrom(1, 4)
   // Few different hashes at both ends of the range, so that many numbers meet, also at the end of a table.
   const hash = fc.constantFrom(0, 1, 5, 28, 60, -1, -4, 0x7fffffff)
   const step = fc.record({ hash, number: fc.nat(60), isAdded: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(tables, fc.array(step, { maxLength: 300 }), (count, steps) => {
       const index = new HashIndex<number>(count, (number, wanted) => number === wanted)
       const model = new Map<number, number>()

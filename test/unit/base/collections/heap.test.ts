@@ -1,10 +1,10 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Heap } from '../../../../lib/base/collections/heap.js'
 
-test('the first item of a heap is its smallest, whichever items are removed', t => {
+test('the first item of a heap is its smallest, whichever items are removed', async t => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(20)), { size: 'medium' })
-  for (const run of fc.sample(steps, { numRuns: 100 })) {
+  for (const run of await fc.sample(steps, { numRuns: 100 })) {
     const values: number[] = []
     const heap = new Heap((a, b) => values[a]! - values[b]!)
     const rows: number[] = []

@@ -1,12 +1,12 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { KeyBuckets } from '../../../../lib/base/collections/key-buckets.js'
 
 const BUCKETS = 3
 
-test('each bucket holds the same keys as a Set would', t => {
+test('each bucket holds the same keys as a Set would', async t => {
   const step = fc.record({ kind: fc.constantFrom('toggle', 'toggle', 'toggle', 'look'), key: fc.nat(40) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 400 }), steps => {
       const model = new Set<string>()
       const buckets = new KeyBuckets(BUCKETS, key => model.has(key))

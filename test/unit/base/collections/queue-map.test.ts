@@ -1,8 +1,8 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { QueueMap } from '../../../../lib/base/collections/queue-map.js'
 
-test('the oldest key of a QueueMap is the first one of its iterator', t => {
+test('the oldest key of a QueueMap is the first one of its iterator', async t => {
   const step = fc.tuple(fc.constantFrom('set', 'delete', 'renew', 'shift', 'shift'), fc.nat(700))
   const property = fc.property(fc.array(step, { minLength: 1_500, maxLength: 1_500 }), steps => {
     const map = new QueueMap(Array.from({ length: 600 }, (_, key) => [key, true] as const))
@@ -14,5 +14,5 @@ test('the oldest key of a QueueMap is the first one of its iterator', t => {
     map.clear()
     return isRight && map.oldest() === undefined
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 5 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 5 }))
 })

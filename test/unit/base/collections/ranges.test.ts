@@ -1,14 +1,14 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Ranges } from '../../../../lib/base/collections/ranges.js'
 
-test('a list of ranges contains the same numbers as a Set, in whatever order they were added', t => {
+test('a list of ranges contains the same numbers as a Set, in whatever order they were added', async t => {
   const step = fc.record({
     from: fc.integer({ min: 2, max: 1_500 }),
     length: fc.oneof({ weight: 9, arbitrary: fc.constant(0) }, fc.nat(40)),
     cut: fc.oneof({ weight: 99, arbitrary: fc.constant(0) }, fc.nat(1_500)),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 300, maxLength: 900 }), steps => {
       const list = new Ranges()
       const model = new Set<number>()

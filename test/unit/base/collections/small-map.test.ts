@@ -1,11 +1,11 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SmallMap } from '../../../../lib/base/collections/small-map.js'
 
-test('a small map behaves like a Map, with few and with many entries', t => {
+test('a small map behaves like a Map, with few and with many entries', async t => {
   const name = fc.integer({ min: 0, max: 40 }).map(n => `name ${n}`)
   const step = fc.record({ name, value: fc.option(fc.nat(9), { nil: undefined }), removes: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), steps => {
       const map = new SmallMap<number | undefined>()
       const model = new Map<string, number | undefined>()

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Due, TimerWheel } from '../../../../lib/base/collections/timer-wheel.js'
 
 const SLOT_MS = 10
@@ -8,13 +8,13 @@ interface Filed extends Due {
   atMs: number
 }
 
-test('a wheel returns each row once, at the earliest time it was filed for', t => {
+test('a wheel returns each row once, at the earliest time it was filed for', async t => {
   const step = fc.record({
     kind: fc.constantFrom('file', 'file', 'drop', 'forget', 'take'),
     key: fc.nat(9),
     ms: fc.nat(300),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), fc.integer({ min: 1, max: 5 }), (steps, limit) => {
       const all = new Map<number, Filed>()
       const wheel = new TimerWheel(

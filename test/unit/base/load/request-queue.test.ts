@@ -47,7 +47,7 @@ class Loop {
   /** Returns the length of the longest turn. */
   async run(forMs: number, { announces = true, otherMs = 0 } = {}): Promise<number> {
     let longestMs = 0
-    for (const untilMs = this.nowMs + forMs; this.nowMs < untilMs; ) {
+    for (const untilMs = this.nowMs + forMs; this.nowMs < untilMs;) {
       if (this.input.length + this.callbacks.length === 0) {
         this.idleMs += untilMs - this.nowMs
         this.nowMs = untilMs

@@ -39,7 +39,7 @@ test.serial(
     jumpMs = 3_600_000
     for (let n = 0; n < 100; n++) clock.recentWall()
     t.is(asked, 1)
-    for (const until = clock.monotonic() + 1; clock.monotonic() < until; );
+    for (const until = clock.monotonic() + 1; clock.monotonic() < until;);
     t.true(clock.recentWall() - before >= 3_599_000)
     t.is(asked, 2)
   },

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { untilTick } from '../../../../lib/base/runtime/tick.js'
 
 test('ticks fall on multiples of their period', t => {
@@ -9,9 +9,9 @@ test('ticks fall on multiples of their period', t => {
   t.is(untilTick(130.5, 100), 70, 'a timer takes whole milliseconds')
 })
 
-test('a timer that runs a little early does not run again at once', t => {
+test('a timer that runs a little early does not run again at once', async t => {
   t.is(untilTick(199.2, 100), 101)
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.double({ min: 0, max: 1e12, noNaN: true }),
       fc.integer({ min: 1, max: 60_000 }),

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ClusterClock } from '../../../../lib/channel/membership/cluster-clock.js'
 
 function reading(
@@ -58,13 +58,13 @@ test('settled clocks too far apart diverge, and such readings are ignored', t =>
   t.is(clock.time(1_000), 1_000)
 })
 
-test('property: a settled clock never steps back and changes its pace by at most the slew', t => {
+test('property: a settled clock never steps back and changes its pace by at most the slew', async t => {
   const step = fc.record({
     elapsedMs: fc.nat(5_000),
     aheadMs: fc.integer({ min: -9_000, max: 9_000 }),
     peer: fc.nat(4),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), steps => {
       const clock = new ClusterClock(1_000_000, 0)
       clock.settle(0)

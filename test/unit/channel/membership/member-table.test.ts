@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Random } from '../../../../lib/base/runtime/runtime.js'
 import type { Member } from '../../../../lib/channel/membership/member.js'
 import { MemberTable } from '../../../../lib/channel/membership/member-table.js'
@@ -471,8 +471,8 @@ const events = fc.array(
   { maxLength: 150 },
 )
 
-test('property: no event sequence resurrects a final life, exceeds a bound, or makes a member without a handshake', t => {
-  fc.assert(
+test('property: no event sequence resurrects a final life, exceeds a bound, or makes a member without a handshake', async t => {
+  await fc.assert(
     fc.property(events, steps => {
       const limits = { membersMax: 4, rememberedMax: 64, dialsMax: 2 }
       const effects: MemberEffect[] = []

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LocalHealth } from '../../../../lib/channel/membership/local-health.js'
 import type { Member } from '../../../../lib/channel/membership/member.js'
 import { Ring } from '../../../../lib/channel/membership/ring.js'
@@ -12,8 +12,8 @@ function ringOf(local: Member, all: readonly Member[]): Ring {
   return ring
 }
 
-test('each member is watched by the three that get its heartbeats, and all others have their turn', t => {
-  fc.assert(
+test('each member is watched by the three that get its heartbeats, and all others have their turn', async t => {
+  await fc.assert(
     fc.property(fc.integer({ min: 17, max: 60 }), fc.nat(1_000), (size, first) => {
       const all = Array.from({ length: size }, (_, n) => memberOf(first + n))
       const rings = new Map(all.map(member => [member, ringOf(member, all)]))

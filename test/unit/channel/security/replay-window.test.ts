@@ -1,10 +1,10 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ReplayWindow } from '../../../../lib/channel/security/replay-window.js'
 
-test('a number is taken once, in any order, unless it is 32 or more behind the newest', t => {
+test('a number is taken once, in any order, unless it is 32 or more behind the newest', async t => {
   const numbers = fc.array(fc.nat({ max: 100 }), { maxLength: 200 })
-  fc.assert(
+  await fc.assert(
     fc.property(numbers, all => {
       const window = new ReplayWindow()
       const taken = new Set<number>()

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FrameRuns } from '../../../../lib/channel/transport/frame-runs.js'
 import { frames } from '../../../../lib/channel/wire/frame-space.js'
 
@@ -8,13 +8,13 @@ function frameSpace(length: number): Uint8Array {
   return bytes.subarray(at, at + length)
 }
 
-test('what lies together leaves as it lies, anything else as a copy, and nothing is lost', t => {
+test('what lies together leaves as it lies, anything else as a copy, and nothing is lost', async t => {
   const frame = fc.record({
     bytes: fc.uint8Array({ minLength: 1, maxLength: 50 }),
     own: fc.boolean(),
     skip: fc.boolean(),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(frame, { minLength: 1, maxLength: 8 }), { maxLength: 5 }), batches => {
       const runs = new FrameRuns()
       for (const batch of batches) {

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import protobuf from 'protobufjs'
 import { ProtocolError } from '../../../../lib/base/errors.js'
 import type { Member } from '../../../../lib/channel/membership/member.js'
@@ -95,8 +95,8 @@ test('protobufjs makes the same bytes by tribeline.proto', t => {
   }
 })
 
-test('message and ack frames are encoded and decoded as protobufjs does it', t => {
-  fc.assert(
+test('message and ack frames are encoded and decoded as protobufjs does it', async t => {
+  await fc.assert(
     fc.property(messageFrame(), frame => {
       const { kind: _, ...fields } = frame
       const reflected = type.encode({ message: fields }).finish()
@@ -107,7 +107,7 @@ test('message and ack frames are encoded and decoded as protobufjs does it', t =
       t.deepEqual(plain(read.message), plain(fields))
     }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(ackFrame(), frame => {
       const exceptions = frame.exceptions.map(({ number, reason }) => ({
         number,
@@ -125,8 +125,8 @@ test('message and ack frames are encoded and decoded as protobufjs does it', t =
   )
 })
 
-test('any message and ack is equal after encoding and decoding', t => {
-  fc.assert(
+test('any message and ack is equal after encoding and decoding', async t => {
+  await fc.assert(
     fc.property(fc.oneof(messageFrame(), ackFrame()), frame => {
       t.deepEqual(plain(decodeFrame(encodeFrame(frame).subarray(PREFIX_BYTES))), plain(frame))
     }),
@@ -134,7 +134,7 @@ test('any message and ack is equal after encoding and decoding', t => {
   t.pass()
 })
 
-test('random, cut off and changed bytes give a frame, undefined or a ProtocolError', t => {
+test('random, cut off and changed bytes give a frame, undefined or a ProtocolError', async t => {
   const tryOut = (bytes: Uint8Array): void => {
     for (const decode of [decodeFrame, decodeDatagram]) {
       try {
@@ -144,9 +144,9 @@ test('random, cut off and changed bytes give a frame, undefined or a ProtocolErr
       }
     }
   }
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), tryOut), { numRuns: 2_000 })
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), tryOut), { numRuns: 2_000 })
   const bodies = [...samples.map(frame => encodeFrame(frame).slice(PREFIX_BYTES)), encodeDatagram(heartbeat)]
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...bodies),
       fc.nat(),
@@ -203,9 +203,9 @@ test('a decoded advertisement does not change with the memory of the frame', t =
   t.deepEqual(decoded?.kind === 'heartbeat' && decoded.heartbeat.advertisements, heartbeat.advertisements)
 })
 
-test('the frame decoder returns the same frames however the stream is divided', t => {
+test('the frame decoder returns the same frames however the stream is divided', async t => {
   const frames = fc.array(fc.uint8Array({ minLength: 1, maxLength: 3_000 }), { maxLength: 20 })
-  fc.assert(
+  await fc.assert(
     fc.property(
       frames,
       fc.array(fc.integer({ min: 1, max: 2_500 }), { minLength: 1, maxLength: 50 }),

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decodeBySchema } from '../../../../lib/channel/wire/codec.js'
 import { PREFIX_BYTES } from '../../../../lib/channel/wire/frame.js'
 import { frames } from '../../../../lib/channel/wire/frame-space.js'
@@ -14,8 +14,8 @@ const message = fc.record({
 type Message = NonNullable<ReturnType<typeof readPlainMessage>>
 const encoded = ({ topic, ack, payload }: Message): Uint8Array => encodeMessage(topic, ack, payload)
 
-test('the fast reader and the general reader agree on every message', t => {
-  fc.assert(
+test('the fast reader and the general reader agree on every message', async t => {
+  await fc.assert(
     fc.property(message, fc.nat(400), fc.nat(255), (frame, at, bits) => {
       const bytes = Uint8Array.from(encoded(frame).subarray(PREFIX_BYTES))
       const plain = readPlainMessage(bytes)
@@ -36,8 +36,8 @@ test('the fast reader returns undefined if a message is cut off', t => {
   }
 })
 
-test('a payload that was written into its room is not copied, and the frame is the same', t => {
-  fc.assert(
+test('a payload that was written into its room is not copied, and the frame is the same', async t => {
+  await fc.assert(
     fc.property(message, fc.constantFrom(0 as const, 1 as const, 2 as const), fc.boolean(), (frame, ack, other) => {
       const { topic, payload } = frame
       const room = messageRoom(topic, frame.ack, payload.length)

@@ -1,13 +1,13 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { IdTable } from '../../../../lib/channel/wire/id-table.js'
 
 // Few different bytes, so that several ids have the same place in the table.
 const byte = fc.oneof(fc.constantFrom(0, 1, 128, 255), fc.nat(255))
 const id = fc.array(byte, { minLength: 16, maxLength: 16 })
 
-test('an id table returns the id of the given bytes, whichever id had its place before', t => {
-  fc.assert(
+test('an id table returns the id of the given bytes, whichever id had its place before', async t => {
+  await fc.assert(
     fc.property(fc.array(id, { maxLength: 30 }), fc.constantFrom(1, 2, 64), fc.nat(5), (ids, size, before) => {
       const table = new IdTable(size)
       for (const each of [...ids, ...ids]) {

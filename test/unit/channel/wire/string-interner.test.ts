@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { StringInterner } from '../../../../lib/channel/wire/string-interner.js'
 
 const bytes = fc.oneof(
@@ -7,8 +7,8 @@ const bytes = fc.oneof(
   fc.string({ maxLength: 80 }).map(text => new Uint8Array(Buffer.from(text))),
 )
 
-test('a text table returns the text of the given bytes, whichever text had its place before', t => {
-  fc.assert(
+test('a text table returns the text of the given bytes, whichever text had its place before', async t => {
+  await fc.assert(
     fc.property(fc.array(bytes, { maxLength: 30 }), fc.constantFrom(1, 2, 64), fc.nat(5), (all, size, before) => {
       const table = new StringInterner(size)
       for (const each of [...all, ...all]) {

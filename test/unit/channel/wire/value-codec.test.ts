@@ -1,6 +1,6 @@
 import { inspect } from 'node:util'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Packr, Unpackr } from 'msgpackr'
 import { decodeValue, encodeValue } from '../../../../lib/channel/wire/value-codec.js'
 import { anyText } from '../../../helpers/any-text.js'
@@ -36,9 +36,9 @@ test('decoded bytes have their type and their own memory', t => {
   }
 })
 
-test('a text of any length and alphabet is decoded as msgpackr does it', t => {
+test('a text of any length and alphabet is decoded as msgpackr does it', async t => {
   const text = fc.oneof(anyText({ maxLength: 400 }), fc.string({ unit: 'grapheme', maxLength: 300 }))
-  fc.assert(
+  await fc.assert(
     fc.property(text, value => {
       const bytes = encodeValue(value)
       t.is(decodeValue(bytes), unpackr.unpack(bytes))
@@ -48,14 +48,14 @@ test('a text of any length and alphabet is decoded as msgpackr does it', t => {
     t.is(decodeValue(encodeValue('a'.repeat(length))), 'a'.repeat(length))
 })
 
-test('numbers are encoded as msgpackr does it', t => {
+test('numbers are encoded as msgpackr does it', async t => {
   const edges = [0, -0, 1, 31, 32, 63, 64, 127, 128, 255, 256, 65_535, 65_536, 2 ** 31, 2 ** 32, -1, 0.5, Number.NaN]
   for (const value of edges) {
     const bytes = encodeValue(value)
     t.is(Buffer.compare(bytes, packr.pack(value)), 0, String(value))
     t.is(decodeValue(bytes), unpackr.unpack(bytes), String(value))
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.nat(70_000), fc.integer(), fc.double()), value => {
       const bytes = encodeValue(value)
       t.is(Buffer.compare(bytes, packr.pack(value)), 0)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { runInNewContext } from 'node:vm'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { decodeValue, encodeValue, objectsIn } from '../../../../lib/channel/wire/value-codec.js'
 import { NESTING_MAX, type ValueLimits } from '../../../../lib/channel/wire/value-limits.js'
@@ -59,7 +59,9 @@ const pairs = fc.letrec<{ pair: Pair }>(tie => {
       tie('pair').map((pair): Pair => [Object.create({ constructor: Promise, toJSON: () => pair[0] }), pair[1]]),
       entries.map(items => both(at => Object.fromEntries(named(items, at)))),
       entries.map(items => both((at, typeOf) => new (typeOf(Map))(named(items, at)))),
-      tie('pair').map(pair => both((at, typeOf) => Object.assign(new (typeOf(Error))('no'), { detail: pair[at] }))),
+      tie('pair').map(pair =>
+        both((at, typeOf) => Object.assign(new (typeOf(Error))('no', { cause: 1 }), { detail: pair[at] })),
+      ),
     ),
   }
 }).pair
@@ -96,7 +98,7 @@ function outlineOf(root: unknown): string {
 }
 
 for (const [place, encode] of Object.entries(ENCODERS)) {
-  test(`in ${place}, each accepted value can be read, and a limit refuses only what exceeds it`, t => {
+  test(`in ${place}, each accepted value can be read, and a limit refuses only what exceeds it`, async t => {
     const property = fc.property(pairs, ([given, expected]) => {
       const bytes = encode(given, LIMITS)
       assert.deepEqual(decodeValue(new Uint8Array(bytes)), expected)
@@ -106,10 +108,10 @@ for (const [place, encode] of Object.entries(ENCODERS)) {
         code: 'MESSAGE_TOO_LARGE',
       })
     })
-    t.notThrows(() => fc.assert(property, { numRuns: 1_000 }))
+    await t.notThrowsAsync(fc.assert(property, { numRuns: 1_000 }))
   })
 
-  test(`in ${place}, each graph with a cycle can be read, and keeps all its objects`, t => {
+  test(`in ${place}, each graph with a cycle can be read, and keeps all its objects`, async t => {
     const node = fc.tuple(fc.constantFrom(...Object.keys(CONTAINERS)), fc.array(fc.nat(), { maxLength: 3 }))
     const property = fc.property(fc.array(node, { minLength: 1, maxLength: 12 }), plan => {
       const nodes = plan.map(([kind]) => CONTAINERS[kind]!())
@@ -118,7 +120,7 @@ for (const [place, encode] of Object.entries(ENCODERS)) {
       nodes.push(nodes)
       assert.equal(outlineOf(decodeValue(encode(nodes, LIMITS))), outlineOf(nodes))
     })
-    t.notThrows(() => fc.assert(property, { numRuns: 500 }))
+    await t.notThrowsAsync(fc.assert(property, { numRuns: 500 }))
   })
 
   test(`in ${place}, an error that is within its own cause stays an error`, t => {

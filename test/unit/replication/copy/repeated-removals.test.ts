@@ -36,7 +36,7 @@ class Bench {
   }
 
   run(ms: number): void {
-    for (const end = this.#now + ms; this.#now < end; ) {
+    for (const end = this.#now + ms; this.#now < end;) {
       this.#now += TICK_MS
       this.copy.forgetTime()
       this.removals.tick()

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { MessageTooLargeError, ProtocolError } from '../../../../lib/base/errors.js'
 import {
   Defragmenter,
@@ -94,14 +94,14 @@ test('incomplete messages are dropped if there are too many, if they are old, or
   t.is(defragmenter.heldBytes, PART_BYTES)
 })
 
-test('any bytes give a message, waiting, incomplete or ProtocolError, and no more memory is used than arrived', t => {
+test('any bytes give a message, waiting, incomplete or ProtocolError, and no more memory is used than arrived', async t => {
   const part = cut(message(130_000), 7)[0]!.subarray(0, 40)
   const payload = fc.oneof(
     fc.uint8Array({ maxLength: 60 }),
     fc.uint8Array({ maxLength: 60 }).map(bytes => Uint8Array.of(0, ...bytes)),
     fc.tuple(fc.nat(8), fc.nat(255)).map(([at, value]) => part.with(at, value)),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(payload, fc.constantFrom('a', 'b')), { maxLength: 50 }), list => {
       const defragmenter = new Defragmenter()
       let came = 0

@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import protobuf from 'protobufjs'
 import { SmallMap } from '../../../../lib/base/collections/small-map.js'
 import { ProtocolError } from '../../../../lib/base/errors.js'
@@ -167,8 +167,8 @@ function varint(number: number): number[] {
   return number < 128 ? [number] : [(number & 127) | 128, ...varint(number >>> 7)]
 }
 
-test('any bytes give a message or ProtocolError', t => {
-  fc.assert(
+test('any bytes give a message or ProtocolError', async t => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), bytes => onlyProtocolError(bytes)),
     { numRuns: 2_000 },
   )
@@ -225,7 +225,7 @@ test('a large value at the end of a delta is not copied, and the message is the 
   }
 })
 
-test('any delta is equal after encoding and decoding', t => {
+test('any delta is equal after encoding and decoding', async t => {
   const id = fc.uint8Array({ minLength: 16, maxLength: 16 }).map(bytes => Buffer.from(bytes).toString('hex'))
   const seq = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
   const attributes = fc.array(fc.tuple(fc.string({ maxLength: 20 }), fc.option(fc.uint8Array(), { nil: undefined })))
@@ -240,7 +240,7 @@ test('any delta is equal after encoding and decoding', t => {
     deps: fc.array(fc.tuple(id, seq), { maxLength: 5 }),
     attributes,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(parts, ({ kind, origin, keyOrigin, seq, keySeq, wallMs, counter, deps, attributes }) => {
       const key = kind === 'create' ? `${origin}#${seq}` : `${keyOrigin}#${keySeq}`
       if (kind !== 'create' && key === `${origin}#${seq}`) return

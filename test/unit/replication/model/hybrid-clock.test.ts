@@ -1,13 +1,13 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { HybridClock, MAX_AHEAD_MS } from '../../../../lib/replication/model/hybrid-clock.js'
 
-test('every stamp is later than all earlier and all observed stamps, even if the time jumps', t => {
+test('every stamp is later than all earlier and all observed stamps, even if the time jumps', async t => {
   const step = fc.oneof(
     fc.record({ now: fc.integer({ min: 0, max: 1_000 }) }),
     fc.record({ wallMs: fc.integer({ min: 0, max: 1_000 }), counter: fc.integer({ min: 0, max: 65_535 }) }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step), steps => {
       const clock = new HybridClock()
       let floor = -1

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Digest, digestHash, SEEN_RANGES_MAX, SeenSet } from '../../../../lib/replication/model/seen-set.js'
 
 const dots = fc.array(fc.record({ origin: fc.constantFrom('a', 'b', 'c'), seq: fc.integer({ min: 1, max: 40 }) }))
@@ -21,8 +21,8 @@ function expand(digest: Digest): string[] {
   })
 }
 
-test('a seen-set behaves like a plain set of dots', t => {
-  fc.assert(
+test('a seen-set behaves like a plain set of dots', async t => {
+  await fc.assert(
     fc.property(dots, list => {
       const { set, plain } = build(list)
       for (const origin of ['a', 'b', 'c']) {
@@ -34,8 +34,8 @@ test('a seen-set behaves like a plain set of dots', t => {
   t.pass()
 })
 
-test('missing, covers and the hash agree with plain sets', t => {
-  fc.assert(
+test('missing, covers and the hash agree with plain sets', async t => {
+  await fc.assert(
     fc.property(dots, dots, (left, right) => {
       const a = build(left)
       const b = build(right)
@@ -57,8 +57,8 @@ test('missing, covers and the hash agree with plain sets', t => {
   t.pass()
 })
 
-test('the digest does not depend on the order in which deltas were marked', t => {
-  fc.assert(
+test('the digest does not depend on the order in which deltas were marked', async t => {
+  await fc.assert(
     fc.property(dots, list => {
       const forward = build(list).set.digest()
       return JSON.stringify(forward) === JSON.stringify(build(list.toReversed()).set.digest())

@@ -1,6 +1,6 @@
 import { deepStrictEqual } from 'node:assert'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ProtocolError } from '../../../../lib/base/errors.js'
 import { FieldReader } from '../../../../lib/channel/wire/protobuf-reader.js'
 import { AttributeReader } from '../../../../lib/replication/records/attribute-reader.js'
@@ -43,10 +43,10 @@ function readAll(bytes: Uint8Array, remembers: boolean): unknown[] {
   return all
 }
 
-test('an attribute is read the same way whichever came before it', t => {
+test('an attribute is read the same way whichever came before it', async t => {
   const property = fc.property(fc.array(attribute, { minLength: 4 }), attributes => {
     const bytes = Uint8Array.from(attributes.flatMap(fields => [0x1a, fields.length, ...fields]))
     deepStrictEqual(readAll(bytes, true), readAll(bytes, false))
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 1_000 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 1_000 }))
 })

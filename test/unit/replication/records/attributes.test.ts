@@ -1,12 +1,12 @@
 import { Buffer } from 'node:buffer'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type AttributeSnapshot, Attributes } from '../../../../lib/replication/records/attributes.js'
 import { equal } from '../../../helpers/equal.js'
 
 const STAMP = { wallMs: 1, counter: 0, origin: 'a', seq: 1 }
 
-test('the last value of a name is found, and snapshots and values do not change', t => {
+test('the last value of a name is found, and snapshots and values do not change', async t => {
   const name = fc.integer({ min: 0, max: 40 }).map(n => `name ${n}`)
   const bytes = fc.oneof(
     fc.uint8Array({ maxLength: 4 }),
@@ -14,7 +14,7 @@ test('the last value of a name is found, and snapshots and values do not change'
   )
   const value = fc.option(bytes, { nil: undefined })
   const step = fc.record({ name, value, isLent: fc.boolean(), give: fc.constantFrom('nothing', 'snapshot', 'value') })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), steps => {
       const list = new Attributes()
       const model = new Map<string, Uint8Array | undefined>()
@@ -62,7 +62,7 @@ function live(model: ReadonlyMap<string, Uint8Array | undefined>): Map<string, U
   return new Map([...model].filter((entry): entry is [string, Uint8Array] => entry[1] !== undefined))
 }
 
-test('compaction moves only a small change, and keeps little memory that no value uses', t => {
+test('compaction moves only a small change, and keeps little memory that no value uses', async t => {
   const list = new Attributes()
   const write = (name: number, length: number): void =>
     list.set(`${name}`, STAMP, new Uint8Array(length).fill(name), true)
@@ -72,7 +72,7 @@ test('compaction moves only a small change, and keeps little memory that no valu
   write(1, 90)
   list.compact()
   t.is(list.get('0')?.value, unchanged)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(11), fc.nat(2_000), (name, length) => {
       write(name, length)
       list.compact()

@@ -1,15 +1,15 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { BUCKETS, bucketOf } from '../../../../lib/replication/records/bucket-index.js'
 import { KeyTable } from '../../../../lib/replication/records/key-table.js'
 
 const MEMBER = '00112233445566778899aabbccddeeff'
 
-test('a table of keys behaves like a Map, and a key keeps its row', t => {
+test('a table of keys behaves like a Map, and a key keeps its row', async t => {
   const origin = fc.constantFrom(MEMBER, MEMBER.replace('0', 'f'), 'a', 'ab', 'a#1')
   const seq = fc.constantFrom(1, 2, 3, 10, 4_294_967_297, Number.MAX_SAFE_INTEGER)
   const step = fc.record({ origin, seq, value: fc.integer({ min: -1 }), isDeleted: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), steps => {
       const table = new KeyTable()
       const model = new Map<string, { readonly row: number; value: number }>()

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import protobuf from 'protobufjs'
 import { ProtocolError } from '../../../../lib/base/errors.js'
 import type { AttributeState, RecordSnapshot } from '../../../../lib/replication/model/delta.js'
@@ -75,8 +75,8 @@ function byProtobuf({ key, attributes, context, access, limit }: RecordSnapshot)
   return Buffer.from(recordType.encode(recordType.create(fields)).finish())
 }
 
-test('any record is packed as protobufjs would write it, and its summary is correct', t => {
-  fc.assert(
+test('any record is packed as protobufjs would write it, and its summary is correct', async t => {
+  await fc.assert(
     fc.property(snapshot, from => {
       const record = recordOf(from)
       const bytes = packRecord(record)
@@ -182,8 +182,8 @@ function plain(bytes: Uint8Array | undefined): Uint8Array | undefined {
   return bytes === undefined ? undefined : new Uint8Array(bytes)
 }
 
-test('a record that is packed while it is sent has the same bytes, and its large values are not copied', t => {
-  fc.assert(
+test('a record that is packed while it is sent has the same bytes, and its large values are not copied', async t => {
+  await fc.assert(
     fc.property(snapshot, fc.array(fc.integer({ min: 8_000, max: 9_000 }), { maxLength: 3 }), (from, sizes) => {
       const large = sizes.map((size, index): RecordSnapshot['attributes'][number] => [
         `large${index}`,
@@ -212,9 +212,9 @@ test('a record that is packed while it is sent has the same bytes, and its large
   )
 })
 
-test('both ways to make a key give the same text', t => {
+test('both ways to make a key give the same text', async t => {
   const origin = fc.uint8Array({ minLength: 16, maxLength: 16 }).map(bytes => Buffer.from(bytes).toString('hex'))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(origin, fc.oneof(fc.nat(99), fc.maxSafeNat())), { maxLength: 9 }), dots => {
       for (const [origin, seq] of dots) t.is(keyText(origin, seq), dotText({ origin, seq }))
     }),

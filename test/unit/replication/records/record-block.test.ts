@@ -1,6 +1,6 @@
 import { deepStrictEqual } from 'node:assert'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { RecordSnapshot } from '../../../../lib/replication/model/delta.js'
 import { NEVER } from '../../../../lib/replication/model/stamp.js'
 import { bucketOf } from '../../../../lib/replication/records/bucket-index.js'
@@ -42,7 +42,7 @@ function queued(record: PackedRecord): Uint8Array[] {
   return [...pieces, own.subarray(from)]
 }
 
-test('a packed record is read and accessed like an object, and no view or queued message sees a later change', t => {
+test('a packed record is read and accessed like an object, and no view or queued message sees a later change', async t => {
   const property = fc.property(fc.array(step, { minLength: 20, maxLength: 50 }), steps => {
     const table = new RecordTable(100)
     const plain = new Map<string, ReplicaRecord>()
@@ -94,7 +94,7 @@ test('a packed record is read and accessed like an object, and no view or queued
     }
     return givenOut.every(([pieces, text]) => textOf(pieces) === text)
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 60 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 60 }))
 })
 
 test('objects stay below their bound in bytes, and reads and accesses take no more memory', t => {

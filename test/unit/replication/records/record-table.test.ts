@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ShardedMap } from '../../../../lib/base/collections/sharded-map.js'
 import { SmallMap } from '../../../../lib/base/collections/small-map.js'
 import { bucketOf } from '../../../../lib/replication/records/bucket-index.js'
@@ -50,9 +50,9 @@ test('a record is equal after packing and unpacking', t => {
   t.is(table.size, 4)
 })
 
-test('passivated records have the values of a plain Map, however they are replaced and read', t => {
+test('passivated records have the values of a plain Map, however they are replaced and read', async t => {
   const step = fc.tuple(fc.constantFrom('replace', 'passivate', 'view', 'unpack'), fc.integer({ min: 1, max: 2 }))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 40 }), steps => {
       const table = new RecordTable(0)
       const [plain, disk] = [new Map<string, number>(), new Map<string, Buffer>()]
@@ -98,12 +98,12 @@ test('a flood of new records evicts none that were there before', t => {
   t.is(table.peek(usedAgain.key), usedAgain)
 })
 
-test('a table behaves like a map, whichever records are packed', t => {
+test('a table behaves like a map, whichever records are packed', async t => {
   const step = fc.record({
     kind: fc.constantFrom('set', 'get', 'change', 'delete', 'tick'),
     seq: fc.integer({ min: 1, max: 30 }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), fc.integer({ min: 1, max: 8 }), (steps, max) => {
       const table = new RecordTable(max)
       const model = new Map<string, string>()
@@ -183,9 +183,9 @@ test('the garbage collector counts the memory that replaces dropped slabs, but n
   for (const [n, slot] of [...second, ...more].entries()) t.true(arena.get(slot).equals(Buffer.alloc(1_000_000, n % 8)))
 })
 
-test('a sharded map behaves like a map', t => {
+test('a sharded map behaves like a map', async t => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.string({ maxLength: 3 }), fc.integer()), { maxLength: 100 })
-  fc.assert(
+  await fc.assert(
     fc.property(steps, list => {
       const map = new ShardedMap<number>()
       const model = new Map<string, number>()

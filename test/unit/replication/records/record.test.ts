@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { xor } from '../../../../lib/base/collections/hash64.js'
 import { SmallMap } from '../../../../lib/base/collections/small-map.js'
 import type { AttributeState, RecordSnapshot } from '../../../../lib/replication/model/delta.js'
@@ -50,8 +50,8 @@ function snapshotOf(...snapshots: RecordSnapshot[]): RecordSnapshot {
   return record.snapshot(100)
 }
 
-test('snapshots can be merged in any order and more than once', t => {
-  fc.assert(
+test('snapshots can be merged in any order and more than once', async t => {
+  await fc.assert(
     fc.property(snapshot, snapshot, snapshot, (a, b, c) => {
       const all = joined(a, b, c)
       return (

@@ -1,15 +1,15 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { StringIndex } from '../../../../lib/replication/records/string-index.js'
 
 const KEYS = ['x#1', 'x#2', 'y#1', 'y#2', 'y#3', 'y#4']
 /** The last two are `ü` and the characters that have the codes of its bytes. */
 const TEXTS = ['ann', 'bob', 'ü', 'Ã¼']
 
-test('the table behaves like a Map after any additions, removals and calls of lead', t => {
+test('the table behaves like a Map after any additions, removals and calls of lead', async t => {
   const text = fc.option(fc.constantFrom(...TEXTS), { nil: undefined })
   const step = fc.record({ key: fc.constantFrom(...KEYS), text, leads: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), fc.integer(), (steps, seed) => {
       const table = new StringIndex(seed)
       const model = new Map<string, string>()

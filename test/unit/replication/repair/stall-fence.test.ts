@@ -46,7 +46,7 @@ class Bench {
 
   /** Runs ticks for this long. */
   run(ms: number): void {
-    for (const endMs = this.lone.nowMs + ms; this.lone.nowMs < endMs; ) {
+    for (const endMs = this.lone.nowMs + ms; this.lone.nowMs < endMs;) {
       this.lone.nowMs += TICK_MS
       this.fence.stall()
       this.fence.tick()

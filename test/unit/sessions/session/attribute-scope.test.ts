@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { AttributeScope, isAttribute } from '../../../../lib/sessions/session/attribute-scope.js'
 import type { DeltaManager } from '../../../../lib/sessions/session/delta-manager.js'
 import { noCounts } from '../../../../lib/sessions/session/session-counters.js'
@@ -23,9 +23,9 @@ const names = fc.oneof(
   fc.string(),
 )
 
-test('names are translated back to themselves, and two applications share only the shared attributes', t => {
+test('names are translated back to themselves, and two applications share only the shared attributes', async t => {
   const scopes = [AttributeScope.whole, shop, forum]
-  fc.assert(
+  await fc.assert(
     fc.property(names, names, (a, b) => {
       for (const scope of scopes) {
         const stored = scope.stored(a)

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { IdIndex } from '../../../../lib/sessions/session/id-index.js'
 
 const RECORDS = Array.from({ length: 6 }, (_, n) => `${'ab'.repeat(16)}#${n + 1}`)
@@ -38,9 +38,9 @@ function precedes(a: string, b: string): boolean {
   return a > b
 }
 
-test('the index behaves like Maps, whichever records share an id', t => {
+test('the index behaves like Maps, whichever records share an id', async t => {
   const step = fc.record({ key: fc.constantFrom(...RECORDS), id: fc.constantFrom(...IDS), claims: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 100 }), fc.integer(), (steps, seed) => {
       const index = new IdIndex(precedes, seed)
       const model = new Model()

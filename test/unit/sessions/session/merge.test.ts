@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { AttributeScope } from '../../../../lib/sessions/session/attribute-scope.js'
 import type { DeltaManager } from '../../../../lib/sessions/session/delta-manager.js'
 import type { MergeFunction, MergeValues } from '../../../../lib/sessions/session/merge-strategy.js'
@@ -85,9 +85,9 @@ test('last-write can be set for one commit', t => {
   t.deepEqual(see(sessions, id), { a: 2 })
 })
 
-test('last-write: after any sequence of commits the session equals the last view', t => {
+test('last-write: after any sequence of commits the session equals the last view', async t => {
   const edits = fc.array(fc.tuple(fc.constantFrom('a', 'b', 'c'), fc.option(fc.nat(5))), { maxLength: 4 })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(edits, { maxLength: 6 }), runs => {
       const { sessions } = oneManager({ merge: 'last-write' })
       const { id } = sessions.create({ attributes: [['a', 0]] })
@@ -246,7 +246,7 @@ test('if two members merge at the same moment, both end with the later value', t
   t.deepEqual([see(a.sessions, id), see(b.sessions, id)], [{ n: 12 }, { n: 12 }])
 })
 
-test('members end with the same session for every merge strategy and order of arrival', t => {
+test('members end with the same session for every merge strategy and order of arrival', async t => {
   const strategies = ['attribute', 'last-write', sum] as const
   const act = fc.record({
     member: fc.nat(1),
@@ -255,7 +255,7 @@ test('members end with the same session for every merge strategy and order of ar
     value: fc.nat(9),
     merge: fc.constantFrom(...strategies),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(act, { maxLength: 40 }), acts => {
       const members = twoManagers()
       const { id } = members[0].sessions.create({ attributes: [['a', 1]] })

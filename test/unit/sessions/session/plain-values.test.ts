@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encodeValue } from '../../../../lib/channel/wire/value-codec.js'
 import { decodeCached, isUnchanged } from '../../../../lib/sessions/session/plain-values.js'
 import { JSON_CODEC, OWN_CODEC } from '../../../../lib/sessions/session/session-codec.js'
@@ -32,15 +32,17 @@ for (const [title, change] of Object.entries(CHANGES)) {
   })
 }
 
-test('decodeCached returns what the codec returns', t => {
+test('decodeCached returns what the codec returns', async t => {
   const key = fc.constantFrom('a', 'b', '0', '__proto__', 'constructor')
   const anything = fc.anything({ key, withDate: true, withMap: true, withSet: true, withTypedArray: true })
   const check = fc.property(anything, fc.constantFrom(OWN_CODEC, JSON_CODEC), (value, codec) => {
+    // JSON has no BigInt.
+    fc.pre(codec === OWN_CODEC || !/Big(Int|Uint)64Array/.test(fc.stringify(value)))
     const bytes = codec.encode([value])
     const expected = OWN_CODEC.encode(codec.decode(bytes))
     return [1, 2].every(() => Buffer.compare(OWN_CODEC.encode(decodeCached(codec, bytes)), expected) === 0)
   })
-  t.notThrows(() => fc.assert(check, { numRuns: 500 }))
+  await t.notThrowsAsync(fc.assert(check, { numRuns: 500 }))
 })
 
 test('decodeCached keeps shared references, and its cache is bounded', t => {

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decodeValue, encodeValue } from '../../../../lib/channel/wire/value-codec.js'
 import { AttributeScope } from '../../../../lib/sessions/session/attribute-scope.js'
 import { type ChangeDetection, type DeltaTerms, SessionDelta } from '../../../../lib/sessions/session/session-delta.js'
@@ -72,8 +72,8 @@ function edit(bag: Bag, changes: readonly Edit[]): void {
 
 for (const detection of ['set', 'modified', 'all'] as const) {
   for (const terms of [undefined, { scope: new AttributeScope({ application: 'shop', shared: ['a', 'b'] }) }]) {
-    test(`takeAll and putAll give the same writes as get and set: ${detection}${terms === undefined ? '' : ', of one application'}`, t => {
-      fc.assert(
+    test(`takeAll and putAll give the same writes as get and set: ${detection}${terms ? ', of one application' : ''}`, async t => {
+      await fc.assert(
         fc.property(attributes, edits, edits, (base, first, second) => {
           const [whole, single] = [deltaOf(base, terms), deltaOf(base, terms)]
           const [given, read] = [taken(whole), taken(single)]

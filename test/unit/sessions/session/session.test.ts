@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SessionInvalidError } from '../../../../lib/base/errors.js'
 import { decodeValue, encodeValue } from '../../../../lib/channel/wire/value-codec.js'
 import { SessionDelta } from '../../../../lib/sessions/session/session-delta.js'
@@ -60,9 +60,9 @@ test('an attribute can be set and then removed, or removed and then set', t => {
   t.deepEqual(delta.names(), ['a'])
 })
 
-test('reading a value of any kind changes nothing', t => {
+test('reading a value of any kind changes nothing', async t => {
   const value = fc.anything({ withDate: true, withMap: true, withSet: true, withNullPrototype: true })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.jsonValue(), value), one => {
       const delta = deltaOf({ one })
       delta.get('one')
@@ -74,10 +74,10 @@ test('reading a value of any kind changes nothing', t => {
   )
 })
 
-test('applying a delta to its base gives the values that the view shows', t => {
+test('applying a delta to its base gives the values that the view shows', async t => {
   const names = fc.constantFrom('a', 'b', 'c', 'd')
   const write = fc.record({ name: names, value: fc.option(fc.jsonValue(), { nil: undefined }) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.dictionary(names, fc.jsonValue()), fc.array(write), (start, writes) => {
       const delta = deltaOf(start)
       const model = new Map(Object.entries(start))

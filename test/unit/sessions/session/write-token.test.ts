@@ -1,15 +1,15 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { readWriteToken, writeToken } from '../../../../lib/sessions/session/write-token.js'
 
 test('a lone dot is not a token, also before the first token was read', t => {
   t.is(readWriteToken(`.${'A'.repeat(21)}.1`), undefined)
 })
 
-test('a token decodes to its delta and fits into a cookie', t => {
+test('a token decodes to its delta and fits into a cookie', async t => {
   const origin = fc.uint8Array({ minLength: 16, maxLength: 16 }).map(bytes => Buffer.from(bytes).toString('hex'))
   const seq = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
-  fc.assert(
+  await fc.assert(
     fc.property(origin, seq, (origin, seq) => {
       const token = writeToken({ origin, seq })
       const dot = readWriteToken(token)
@@ -19,7 +19,7 @@ test('a token decodes to its delta and fits into a cookie', t => {
   t.pass()
 })
 
-test('other texts are not tokens', t => {
+test('other texts are not tokens', async t => {
   const token = writeToken({ origin: '0'.repeat(32), seq: 35 })
   t.is(token, 'AAAAAAAAAAAAAAAAAAAAAA.z')
   for (const text of [
@@ -35,10 +35,10 @@ test('other texts are not tokens', t => {
   }
   t.is(readWriteToken('AAAAAAAAAAAAAAAAAAAAAB.z'), undefined, 'padding bits that are not zero')
   t.is(readWriteToken('AAAAAAAAAAAAAAAAAAAAAA.zzzzzzzzzzz'), undefined, 'beyond whole numbers')
-  fc.assert(fc.property(fc.string(), text => readWriteToken(text) === undefined || /^[\w-]{22}\./.test(text)))
+  await fc.assert(fc.property(fc.string(), text => readWriteToken(text) === undefined || /^[\w-]{22}\./.test(text)))
 })
 
-test('exactly the texts that match the pattern of a token are tokens', t => {
+test('exactly the texts that match the pattern of a token are tokens', async t => {
   const pattern = /^([\w-]{22})\.([1-9a-z][0-9a-z]{0,10})$/
   const parts = fc.tuple(
     fc.constantFrom(
@@ -50,7 +50,7 @@ test('exactly the texts that match the pattern of a token are tokens', t => {
     fc.constantFrom('.', '', '..', '~'),
     fc.string({ unit: fc.constantFrom(...'019azAZ~. '), maxLength: 12 }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(parts, ([origin, dot, digits]) => {
       const [, text, number] = pattern.exec(origin + dot + digits) ?? []
       const seq = Number.parseInt(number ?? '', 36)

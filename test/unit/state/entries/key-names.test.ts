@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { globOf } from '../../../../lib/base/glob.js'
 import { KeyNames } from '../../../../lib/state/entries/key-names.js'
 
@@ -27,11 +27,11 @@ test('a name omits the prefix if all stores have the same', t => {
   for (const [isKeyv, prefixes, stored, name] of CASES) t.is(namesWith(isKeyv, prefixes).nameOf(stored), name)
 })
 
-test('each name of a stored key leads back to it, and its exact name to no other key', t => {
+test('each name of a stored key leads back to it, and its exact name to no other key', async t => {
   const text = fc.string({ unit: fc.constantFrom('a', 'b', ':', '"', '\\', 'stored='), maxLength: 5 })
   const escaped = (namespace: string): string => JSON.stringify(namespace).slice(1, -1)
   const storedKey = fc.tuple(text, text, fc.nat(2))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.boolean(), fc.array(text, { maxLength: 2 }), storedKey, (isKeyv, others, [prefix, key, form]) => {
       const head = isKeyv && form > 0 ? JSON.stringify(prefix) : ''
       const stored = head + (form === 2 ? `${prefix}:` : '') + key
@@ -121,16 +121,16 @@ function outcomeOf(pattern: string, key: string): 'matched' | 'skipped' | 'ignor
   return names.ambiguityOf(pattern)(`""${key}`) ? 'skipped' : 'ignored'
 }
 
-test('Keyv 6: keys without a namespace match like plain text', t => {
+test('Keyv 6: keys without a namespace match like plain text', async t => {
   const cases = fc.tuple(plainKey, edits).map(([key, edit]) => ({ key, pattern: edit(key) }))
   const property = fc.property(
     cases,
     ({ key, pattern }) => (outcomeOf(pattern, key) === 'matched') === globOf(pattern)(key),
   )
-  t.notThrows(() => fc.assert(property, { numRuns: 2_000 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 2_000 }))
 })
 
-test('Keyv 6: in a namespace, a pattern matches the key as the application knows it', t => {
+test('Keyv 6: in a namespace, a pattern matches the key as the application knows it', async t => {
   const cases = fc.tuple(plainKey, edits).map(([key, edit]) => ({ key, pattern: edit(key) }))
   const property = fc.property(cases, ({ key, pattern }) => {
     const [full, expected] = [`users::${key}`, globOf(pattern)(key)]
@@ -140,10 +140,10 @@ test('Keyv 6: in a namespace, a pattern matches the key as the application knows
       matches('users::') === expected && !matches('orders::') && (pattern.includes('::') || matches('') === expected)
     )
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 2_000 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 2_000 }))
 })
 
-test('Keyv 6: a key is matched or reported if the pattern fits it with or without a namespace, and else ignored', t => {
+test('Keyv 6: a key is matched or reported if the pattern fits it with or without a namespace, and else ignored', async t => {
   const namespace = fc.constantFrom('users', 'users:', 'app::users', '/api', 'https://shop', 'fe80', 'my cache ')
   const cases = fc
     .tuple(namespace, fc.oneof(plainKey, text, fc.constant('ffff:1')), fc.boolean(), edits)
@@ -152,5 +152,5 @@ test('Keyv 6: a key is matched or reported if the pattern fits it with or withou
     const readings = [full, ...[...full.matchAll(/(?<=::)/g)].map(({ index }) => full.slice(index))]
     return (outcomeOf(pattern, full) !== 'ignored') === readings.some(globOf(pattern))
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 2_000 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 2_000 }))
 })

@@ -1,13 +1,13 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { EndTimes } from '../../../../lib/state/table/end-times.js'
 
-test('ended entries are counted exactly, and found within 100 ms', t => {
+test('ended entries are counted exactly, and found within 100 ms', async t => {
   const steps = fc.array(fc.tuple(fc.constantFrom('add', 'add', 'delete', 'wait', 'take'), fc.nat(400)), {
     size: 'medium',
   })
   const wrong: string[] = []
-  for (const run of fc.sample(steps, { numRuns: 200 })) {
+  for (const run of await fc.sample(steps, { numRuns: 200 })) {
     const times: number[] = []
     const ends = new EndTimes(row => times[row]!)
     let rows: number[] = []

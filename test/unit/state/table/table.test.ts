@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ORIGINS_MAX } from '../../../../lib/state/table/origins.js'
 import { Donation, Intake } from '../../../../lib/state/table/transfer.js'
 import { DAY_MS, TextTable } from './tables.js'
@@ -22,7 +22,7 @@ function tables(...names: string[]): { clock: { nowMs: number }; all: [TextTable
   return { clock, all: names.map(name => new TextTable(name, clock)) as never }
 }
 
-test('a table behaves like a Map with lifetimes, and its log and its events reproduce it', t => {
+test('a table behaves like a Map with lifetimes, and its log and its events reproduce it', async t => {
   const property = fc.property(fc.array(change, { maxLength: 60, size: 'max' }), changes => {
     const { clock, all } = tables('writer', 'follower')
     const [writer, follower] = all
@@ -56,10 +56,10 @@ test('a table behaves like a Map with lifetimes, and its log and its events repr
     assert.deepEqual([writer.told, follower.content, follower.told], Array(3).fill(writer.content))
     assert.equal(follower.table.rows.checksum, writer.table.rows.checksum)
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 300 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 300 }))
 })
 
-test('copies converge after lost, late and repeated writes and interleaved pulls, and no value that was shown returns', t => {
+test('copies converge after lost, late and repeated writes and interleaved pulls, and no value that was shown returns', async t => {
   const copy = fc.nat(2)
   const exchange = fc.record({
     kind: fc.constantFrom('send', 'deliver', 'deliver', 'pull', 'chunk', 'chunk'),
@@ -109,7 +109,7 @@ test('copies converge after lost, late and repeated writes and interleaved pulls
       assert.deepEqual(one.table.seen.hash, copies[0].table.seen.hash)
     }
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 300 }))
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 300 }))
 })
 
 for (const how of ['deleted', 'overwritten with a short lifetime'] as const) {

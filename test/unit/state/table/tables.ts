@@ -64,7 +64,7 @@ export class TextTable {
   }
 
   pull(donor: TextTable, isFull = false): boolean {
-    for (const steps = this.pulling(donor, isFull); ; ) {
+    for (const steps = this.pulling(donor, isFull); ;) {
       const { done, value } = steps.next()
       if (done) return value
     }

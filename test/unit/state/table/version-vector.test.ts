@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { VersionVector } from '../../../../lib/state/table/version-vector.js'
 
 const ORIGINS = ['1', '2', '3'].map(digit => digit.repeat(32))
@@ -13,7 +13,7 @@ function vectorOf(some: typeof ALL): VersionVector {
   return vector
 }
 
-test('a version vector behaves like a Set of writes', t => {
+test('a version vector behaves like a Set of writes', async t => {
   const property = fc.property(writes, writes, fc.nat(12), (mine, theirs, limit) => {
     const [vector, other] = [vectorOf(mine), VersionVector.from(vectorOf(theirs).toPlain())]
     const listed = (one: VersionVector): typeof ALL => ALL.filter(([origin, seq]) => one.has(origin, seq))
@@ -29,7 +29,7 @@ test('a version vector behaves like a Set of writes', t => {
     const both = ALL.filter(write => mine.includes(write) || theirs.includes(write))
     assert.deepEqual([listed(vector), vector.hash], [both, vectorOf(both).hash])
   })
-  t.notThrows(() => fc.assert(property))
+  await t.notThrowsAsync(fc.assert(property))
 })
 
 test('a malformed vector is refused', t => {

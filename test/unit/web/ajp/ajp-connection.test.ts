@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer, type ServerResponse } from 'node:http'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ProtocolError } from '../../../../lib/base/errors.js'
 import { createNodeRuntime } from '../../../../lib/base/runtime/node-runtime.js'
 import type { Stream } from '../../../../lib/base/runtime/runtime.js'
@@ -32,8 +32,8 @@ function damaged(sample: Buffer): fc.Arbitrary<Buffer> {
   )
 }
 
-test('a request of any bytes is read or refused', t => {
-  fc.assert(
+test('a request of any bytes is read or refused', async t => {
+  await fc.assert(
     fc.property(fc.oneof(damaged(request), fc.uint8Array({ maxLength: 200 })), bytes => {
       try {
         decodeForwardRequest(Buffer.from(bytes))
@@ -50,7 +50,7 @@ test('a connection takes any bytes, in any pieces, without a throw', async t => 
   const server = createServer((req, res) => req.resume().on('end', () => res.end('ok')))
   const outcomes = new Set<string>()
   await fc.assert(
-    fc.asyncProperty(damaged(conversation), fc.integer({ min: 1, max: 400 }), async (bytes, size) => {
+    fc.property(damaged(conversation), fc.integer({ min: 1, max: 400 }), async (bytes, size) => {
       const stream = new RecordedStream()
       const connection = new AjpConnection(stream, contextOf(server))
       for (let at = 0; at < bytes.length && !stream.isOver; at += size) {

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ProtocolError } from '../../../../lib/base/errors.js'
 import { METHODS, REQUEST_HEADERS } from '../../../../lib/web/ajp/codes.js'
 import { decodeForwardRequest } from '../../../../lib/web/ajp/forward-request.js'
@@ -166,11 +166,11 @@ test('refuses every beginning of a request that is not the whole', t => {
   t.notThrows(() => decodeForwardRequest(whole))
 })
 
-test('reads what it was given', t => {
+test('reads what it was given', async t => {
   const latin1 = fc.string({ unit: fc.integer({ min: 32, max: 255 }).map(code => String.fromCharCode(code)) })
   const headers = fc.array(fc.tuple(fc.stringMatching(/^[a-z-]{1,20}$/), latin1), { maxLength: 20 })
   const attributes = fc.dictionary(fc.string({ unit: 'grapheme', minLength: 1 }), fc.string({ unit: 'grapheme' }))
-  fc.assert(
+  await fc.assert(
     fc.property(latin1, headers, attributes, fc.boolean(), (uri, pairs, named, isSecure) => {
       const payload = forwardRequest({
         uri,

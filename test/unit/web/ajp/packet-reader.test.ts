@@ -1,12 +1,12 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ProtocolError } from '../../../../lib/base/errors.js'
 import { PacketReader } from '../../../../lib/web/ajp/packet-reader.js'
 import { packet } from '../../../helpers/ajp-client.js'
 
-test('finds the same packets however the bytes are cut', t => {
+test('finds the same packets however the bytes are cut', async t => {
   const payloads = fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 8 })
-  fc.assert(
+  await fc.assert(
     fc.property(payloads, fc.array(fc.integer({ min: 1, max: 400 }), { minLength: 1 }), (sent, cuts) => {
       const bytes = Buffer.concat(sent.map(packet))
       const reader = new PacketReader(8_192)

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RESPONSE_HEADERS } from '../../../../lib/web/ajp/codes.js'
 import {
   bodyBytesMax,
@@ -66,14 +66,14 @@ test('headers must fit into a packet', t => {
   t.is(headersPacket(200, 'OK', ['X', 'x'.repeat(70_000)], 65_536), undefined)
 })
 
-test('a body is cut into packets that fit, and nothing is lost', t => {
-  fc.assert(
+test('a body is cut into packets that fit, and nothing is lost', async t => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 40_000 }), fc.constantFrom(8_192, 16_384, 65_536), (size, packetSize) => {
       const data = Buffer.alloc(size)
       for (let at = 0; at < size; at++) data[at] = at % 251
       const bytes = bodyPackets(data, packetSize)
       const parts: Buffer[] = []
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const length = 4 + bytes.readUInt16BE(at + 2)
         t.true(length <= packetSize)
         t.is(bytes.readUInt16BE(at + 5), length - 8)

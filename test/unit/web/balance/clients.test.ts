@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Clients } from '../../../../lib/web/balance/clients.js'
 
 const MINUTE_MS = 60_000
@@ -128,9 +128,9 @@ test('a client that both servers have sent back and forth stays for a minute', t
   t.false(clients.move('x', 'a', 10_000))
 })
 
-test('no client is moved twice within a minute, whatever it does and wherever its requests go', t => {
+test('no client is moved twice within a minute, whatever it does and wherever its requests go', async t => {
   const step = fc.record({ client: fc.nat(1), at: fc.nat(2), forgets: fc.boolean(), pauseMs: fc.nat(40_000) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), steps => {
       const names = ['a', 'b', 'c']
       const moved = new Map<string, number>()

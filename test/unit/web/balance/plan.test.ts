@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { planMoves, type ServerLoad } from '../../../../lib/web/balance/plan.js'
 
 /** Servers a, b, c … `loads`: the clients and the weight of each. */
@@ -42,8 +42,8 @@ const anyServers = fc
   .array(fc.tuple(fc.nat(2_000), fc.nat(500)), { minLength: 1, maxLength: 12 })
   .map(loads => servers(...loads))
 
-test('after the moves each server has its share, and no client has moved twice', t => {
-  fc.assert(
+test('after the moves each server has its share, and no client has moved twice', async t => {
+  await fc.assert(
     fc.property(anyServers, loads => {
       const moves = planMoves(loads)
       const after = new Map(loads.map(({ name, clients }) => [name, clients]))
@@ -66,8 +66,8 @@ test('after the moves each server has its share, and no client has moved twice',
   )
 })
 
-test('the order of the servers does not matter', t => {
-  fc.assert(
+test('the order of the servers does not matter', async t => {
+  await fc.assert(
     fc.property(anyServers, loads => {
       t.deepEqual(planMoves(loads.toReversed()), planMoves(loads))
     }),

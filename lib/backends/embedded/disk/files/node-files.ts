@@ -29,7 +29,7 @@ export function nodeFiles(created: (file: string) => void = () => {}): FileSyste
       return done
     },
     write(fd, bytes, at) {
-      for (let done = 0; done < bytes.length; ) done += fs.writeSync(fd, bytes, done, bytes.length - done, at + done)
+      for (let done = 0; done < bytes.length;) done += fs.writeSync(fd, bytes, done, bytes.length - done, at + done)
     },
     truncate: (file, bytes) =>
       typeof file === 'number' ? fs.ftruncateSync(file, bytes) : fs.truncateSync(file, bytes),

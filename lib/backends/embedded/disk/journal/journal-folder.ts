@@ -81,7 +81,7 @@ export class JournalFolder {
     this.fs.remove(file)
   }
 
-  /** With Node 20 on Windows, a removed file keeps its name until its writer closes it, and each access to it fails meanwhile. */
+  /** On Windows, a removed file can keep its name until its writer closes it, and each access to it fails meanwhile. */
   #removeRenamed(file: string): void {
     attempt(() => this.fs.rename(file, file + REMOVED))
     // This includes what a crash has left behind.

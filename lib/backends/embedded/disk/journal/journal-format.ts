@@ -40,7 +40,7 @@ export function encodeEntry(marker: Buffer, pieces: readonly Uint8Array[]): Buff
 export function decodeEntries(marker: Buffer, bytes: Buffer): JournalContent {
   const entries: Buffer[] = []
   let damaged = 0
-  for (let at = 0; at + HEAD_BYTES <= bytes.length; ) {
+  for (let at = 0; at + HEAD_BYTES <= bytes.length;) {
     const hasMarker = marker.compare(bytes, at, at + MARKER_BYTES) === 0
     const end = at + HEAD_BYTES + bytes.readUInt32LE(at + MARKER_BYTES)
     const content = bytes.subarray(at + HEAD_BYTES, end)

@@ -106,7 +106,7 @@ export class TableFiles {
 export function* entriesIn({ name, fs, fd }: OpenFile): Iterable<JournalContent> {
   const marker = Buffer.from(name.slice(0, 2 * MARKER_BYTES), 'hex')
   const size = fs.sizeOf(fd)
-  for (let at = 0, length = READ_BYTES; at < size; ) {
+  for (let at = 0, length = READ_BYTES; at < size;) {
     const memory = Buffer.allocUnsafeSlow(Math.min(length, size - at))
     const bytes = memory.subarray(0, fs.read(fd, memory, at))
     const content = decodeEntries(marker, bytes)

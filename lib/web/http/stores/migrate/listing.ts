@@ -33,7 +33,7 @@ export class Listing<T> {
       () => true,
       () => true,
     )
-    for (let known = -1; known !== this.#count; ) {
+    for (let known = -1; known !== this.#count;) {
       known = this.#count
       let limit: TimeLimit | undefined
       const silence = new Promise<false>(

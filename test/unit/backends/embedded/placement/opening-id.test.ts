@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   idWithin,
   openingId,
@@ -10,8 +10,8 @@ import {
 const letters = [...'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_']
 const id = fc.array(fc.constantFrom(...letters), { minLength: 32, maxLength: 32 }).map(all => all.join(''))
 
-test('an id is changed at its end only, until it lies in a wanted partition', t => {
-  fc.assert(
+test('an id is changed at its end only, until it lies in a wanted partition', async t => {
+  await fc.assert(
     fc.property(id, fc.nat(127), (drawn, partition) => {
       const near = idWithin(drawn, new Set([partition]), 128)
       t.is(partitionOf(near, 128), partition)

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type Place,
   type PlacementOptions,
@@ -65,8 +65,8 @@ const place = fc.record({
   location: fc.constantFrom('here', 'there', 'elsewhere'),
 })
 
-test('every partition has as many different holders as there can be, in whatever order the members came', t => {
-  fc.assert(
+test('every partition has as many different holders as there can be, in whatever order the members came', async t => {
+  await fc.assert(
     fc.property(
       fc.array(place, { maxLength: 8 }),
       fc.nat(3),

@@ -6,6 +6,7 @@ import { type HttpBindings, serve } from '@hono/node-server'
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import test from 'ava'
 import { type Context, Hono } from 'hono'
+import { mount } from 'hono/mount'
 import sinon from 'sinon'
 import { fetchSession, type RequestSession } from '../../../../../lib/web/http/fetch.js'
 import { type HonoSession, honoSession } from '../../../../../lib/web/http/hono.js'
@@ -81,7 +82,7 @@ for (const isOnNode of [true, false]) {
       c.header('Cache-Control', 'public, max-age=60')
     })
     for (const [name, call] of Object.entries(calls)) app.get(`/${name}`, call)
-    app.mount('/mounted', inner.fetch, isOnNode ? {} : { replaceRequest: false })
+    app.all('/mounted/*', mount(inner.fetch, isOnNode ? {} : { replaceRequest: false }))
     let get = async (path: string): Promise<Response> => await app.request(path)
     if (isOnNode) {
       const server = serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1', overrideGlobalObjects: false })
@@ -113,10 +114,10 @@ test.serial('Hono: a warning says if a mounted application has got a session of 
       return next()
     })
   const app = counter({ cookie: { domain: 'shop.test' } })
-    .mount('/same', counter().fetch, { replaceRequest: false })
-    .mount('/other', counter({ name: 'admin.sid' }).fetch)
+    .all('/same/*', mount(counter().fetch, { replaceRequest: false }))
+    .all('/other/*', mount(counter({ name: 'admin.sid' }).fetch))
     .get('/path', c => counter({ cookie: { domain: 'shop.test', path: '/path' } }).fetch(new Request(c.req.url)))
-    .mount('/copy', counter({ cookie: { domain: '.Shop.test' } }).fetch)
+    .all('/copy/*', mount(counter({ cookie: { domain: '.Shop.test' } }).fetch))
   const warnsAt = async (path: string): Promise<boolean> => {
     await app.request(path)
     return warn.calledWithMatch('replaceRequest', { code: 'TRIBELINE_TWO_SESSIONS' })

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { sign } from 'cookie-signature'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type CookieRouting,
   readCookieValue,
@@ -11,8 +11,8 @@ const formats: readonly CookieRouting[] = ['cookie', 'suffix', 'jvmRoute']
 const routes = fc.stringMatching(/^[\w-]{1,64}$/)
 const ids = fc.oneof(fc.stringMatching(/^[\w-]{1,40}$/), fc.string({ minLength: 1, unit: 'grapheme' }))
 
-test('every format is read back, whatever the id', t => {
-  fc.assert(
+test('every format is read back, whatever the id', async t => {
+  await fc.assert(
     fc.property(ids, routes, fc.string({ minLength: 1 }), (id, route, secret) => {
       const signed = sign(id, secret)
       for (const routing of formats) {
@@ -23,8 +23,8 @@ test('every format is read back, whatever the id', t => {
   )
 })
 
-test('what follows the first dot of a jvmRoute value is the route, also percent-encoded', t => {
-  fc.assert(
+test('what follows the first dot of a jvmRoute value is the route, also percent-encoded', async t => {
+  await fc.assert(
     fc.property(ids, routes, (id, route) => {
       const sent = encodeURIComponent(writeCookieValue(sign(id, 'x'), 'jvmRoute', route))
       return sent.slice(sent.indexOf('.') + 1) === route
@@ -40,9 +40,9 @@ test('the formats, letter by letter', t => {
   t.regex(writeCookieValue(signed, 'jvmRoute', 'node1'), /^some-id~[\w-]{43}\.node1$/)
 })
 
-test('nothing else is a value', t => {
+test('nothing else is a value', async t => {
   for (const text of ['', 'a', 'a.b', '~', `a~${'b'.repeat(42)}.c`, `~${'b'.repeat(43)}.c`, `%~${'b'.repeat(43)}.c`]) {
     t.is(readCookieValue(text), undefined, text)
   }
-  fc.assert(fc.property(fc.string(), text => readCookieValue(text) === undefined || text.length > 1))
+  await fc.assert(fc.property(fc.string(), text => readCookieValue(text) === undefined || text.length > 1))
 })

@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { writeToken } from '../../../../../lib/sessions/session/write-token.js'
 import { SeenCookie, TOKENS_MAX } from '../../../../../lib/web/http/cookies/seen-cookie.js'
 
@@ -9,8 +9,8 @@ const token = fc
   .map(([origin, seq]) => writeToken({ origin: Buffer.from(origin).toString('hex'), seq }))
 const cookie = new SeenCookie('seen', ['new', 'old'], 'sid')
 
-test('a value names its tokens, the newest four at most, and only ours is ours', t => {
-  fc.assert(
+test('a value names its tokens, the newest four at most, and only ours is ours', async t => {
+  await fc.assert(
     fc.property(fc.array(token, { minLength: 1, maxLength: 8 }), tokens => {
       const value = cookie.value(tokens)
       t.deepEqual(cookie.tokens(value), [...new Set(tokens.slice(-TOKENS_MAX))])
@@ -29,15 +29,15 @@ test('a value names its tokens, the newest four at most, and only ours is ours',
   )
 })
 
-test('a changed value is not ours, and what is no value has no tokens', t => {
-  fc.assert(
+test('a changed value is not ours, and what is no value has no tokens', async t => {
+  await fc.assert(
     fc.property(token, token, (one, other) => {
       const value = cookie.value([one])
       const changed = value.replace(one, other)
       return one === other || (!cookie.isOurs(changed) && cookie.tokens(`${value}~`) === undefined)
     }),
   )
-  fc.assert(fc.property(fc.string(), text => cookie.tokens(text) === undefined))
+  await fc.assert(fc.property(fc.string(), text => cookie.tokens(text) === undefined))
   t.pass()
 })
 
@@ -70,8 +70,8 @@ test('all of them are found, also several of one name, of many the first sixteen
   t.is(cookie.find('seen=a; '.repeat(100)).length, 16)
 })
 
-test('the signature is the first half of an HMAC, as earlier releases expect', t => {
-  fc.assert(
+test('the signature is the first half of an HMAC, as earlier releases expect', async t => {
+  await fc.assert(
     fc.property(token, one => {
       const value = cookie.value([one])
       const text = value.slice(0, value.lastIndexOf('~'))

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { parseSetCookie } from 'cookie'
 import { sign } from 'cookie-signature'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SessionCookie } from '../../../../../lib/web/http/cookies/session-cookie.js'
 
 /** The id in a cookie of this value, which is percent-encoded on its way. */
@@ -27,7 +27,7 @@ test('values that were not signed by us are nobody’s', t => {
   t.is(idIn(cookie, `s:${sign('a'.repeat(5000), 'new')}`), undefined)
 })
 
-test('what is remembered is read as the first time, whatever stands around it', t => {
+test('what is remembered is read as the first time, whatever stands around it', async t => {
   const make = (): SessionCookie => new SessionCookie('sid', 'secret', {}, 'suffix')
   const signed = sign('a', 'secret')
   const values = [`s%3A${encodeURIComponent(signed)}`, `s:${signed}~n1`, `s:${sign('b', 'secret')}`, `s:${signed}x`, '']
@@ -56,7 +56,7 @@ test('what is remembered is read as the first time, whatever stands around it', 
     t.deepEqual(cookie.read(text, route), first, text)
     t.deepEqual(cookie.read(text, route), first, text)
   })
-  fc.assert(check, { numRuns: 500 })
+  await fc.assert(check, { numRuns: 500 })
 })
 
 test('secure follows the connection unless it is set', t => {

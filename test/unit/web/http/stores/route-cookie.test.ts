@@ -198,13 +198,13 @@ function counted(
   }
 }
 
-const later: RequestHandler = (_req, _res, next) => setImmediate(next)
+const later: RequestHandler = (_req, _res, next) => setImmediate(() => next())
 const wrapping: RequestHandler = (_req, res, next) => {
   const { end } = res
   res.end = function endOfOther(this: typeof res, ...args: unknown[]) {
     return Reflect.apply(end, this, args)
   } as typeof end
-  setImmediate(next)
+  setImmediate(() => next())
 }
 
 for (const [where, between] of [
