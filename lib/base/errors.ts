@@ -119,6 +119,8 @@ export class SessionUnavailableError extends TribelineError {
   /** 503. Express and Koa read this name, Fastify the other one. */
   readonly status: number = 503
   readonly statusCode: number = 503
+  /** Keeps the message from clients. NestJS uses the status only of errors that have this property. @internal */
+  readonly expose: boolean = false
   /** Express adds them to its response. */
   readonly headers: Readonly<Record<string, string>> = { 'Retry-After': '1' }
   /** `full`: there is no room for a new session. @internal */

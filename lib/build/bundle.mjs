@@ -33,7 +33,7 @@ for (const { name, text } of await bundle({ entryPoints: [...entries, cli], outd
 
 // These dependencies exist only as ES modules, so `dist/cjs` includes them.
 const INCLUDED = ['cookie', '@rgrove/parse-xml']
-for (const name of INCLUDED) copyFileSync(`node_modules/${name}/LICENSE`, `${OUT}/LICENSE.${basename(name)}`)
+for (const name of INCLUDED) copyFileSync(`node_modules/${name}/LICENSE`, `${OUT}/${basename(name)}.license`)
 const packages = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies })
 
 // esbuild splits only ES modules, so there are two passes.

@@ -36,8 +36,9 @@ export class ThrottlerStorageTribeline {
         timeToBlockExpire: Math.ceil(blockLeftMs / 1_000),
       }
     } catch (error) {
-      // NestJS ignores `status`, and would respond with 500.
-      throw error instanceof CountUnavailableError ? Object.assign(error, { statusCode: error.status }) : error
+      if (!(error instanceof CountUnavailableError)) throw error
+      // Without these properties of the package http-errors, NestJS would respond with 500.
+      throw Object.assign(error, { statusCode: error.status, expose: false })
     }
   }
 }

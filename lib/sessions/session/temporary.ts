@@ -2,8 +2,8 @@ import { SessionUnavailableError, TribelineError } from '../../base/errors.js'
 
 /** Gives an error the properties for which web frameworks respond with 503 and `Retry-After`. */
 export function temporary<E extends Error>(error: E): E {
-  const { status, statusCode, headers } = new SessionUnavailableError()
-  return Object.assign(error, { status, statusCode, headers })
+  const { status, statusCode, expose, headers } = new SessionUnavailableError()
+  return Object.assign(error, { status, statusCode, expose, headers })
 }
 
 /** Whether a request that failed with this error can succeed later, or on another member. */
