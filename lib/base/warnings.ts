@@ -58,6 +58,7 @@ export const WARNINGS = {
   /** For each error code. */
   TRIBELINE_MULTICAST: { subjects: 4 },
   TRIBELINE_NEARLY_FULL: { afterQuietMs: 3_600_000 },
+  TRIBELINE_NO_ADDRESSES: {},
   TRIBELINE_NO_NETWORK: {},
   TRIBELINE_NO_QUORUM: { afterQuietMs: 60_000 },
   TRIBELINE_NOT_DEPLOYED: {},

@@ -15,6 +15,7 @@ import {
   wholeNumber,
 } from '../base/options.js'
 import type { Runtime } from '../base/runtime/runtime.js'
+import { warn } from '../base/warnings.js'
 import type { ChannelOptions, MembershipOptions, ReceiverOptions, SenderOptions } from '../channel/channel-options.js'
 import { MESSAGE_BYTES_MAX } from '../channel/fragments.js'
 import type { Interceptor } from '../channel/interceptor.js'
@@ -263,6 +264,8 @@ export function resolveClusterOptions(
     const expected = `at least twice membership.frequency (${membership.frequency})`
     throw new InvalidOptionError('membership.dropTime', expected, membership.dropTime)
   }
+  if (mode !== 'standalone' && membership.members.length + membership.dns.length === 0)
+    warnOfNoAddresses((options.membership ?? {}) as Partial<MembershipOptions>)
   checkInterceptors(interceptors)
   const codec = given === 'json' ? JSON_CODEC : given
   if (codec !== undefined && (typeof codec?.encode !== 'function' || typeof codec.decode !== 'function')) {
@@ -296,6 +299,19 @@ export function resolveClusterOptions(
     ...(requestQueue !== undefined && resolve({ requestQueue: flag(true) }, { requestQueue })),
     codec,
   }
+}
+
+/** A variable that is not set would leave each server alone, and each would look healthy. `members: []` says that this is meant. */
+function warnOfNoAddresses(given: Partial<MembershipOptions>): void {
+  const named = (['dns', 'members'] as const).filter(name => name in given)
+  const unset = named.filter(name => !Array.isArray(given[name]) || given[name].length > 0)
+  const isStatic = given.service === 'static'
+  if (unset.length === 0 && (named.length > 0 || !isStatic)) return
+  warn(
+    'TRIBELINE_NO_ADDRESSES',
+    `The option membership.${unset[0] ?? 'dns or membership.members'} is not set, so this member ` +
+      `${isStatic ? 'looks for no others' : 'can find others by multicast only'}. If that is meant, give an empty list.`,
+  )
 }
 
 /** PM2 numbers its processes. Otherwise the number follows from the port, when the member listens. */

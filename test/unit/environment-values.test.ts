@@ -1,4 +1,5 @@
 import test from 'ava'
+import sinon from 'sinon'
 import type { ChannelOptions } from '../../lib/channel/channel-options.js'
 import { ownAddress } from '../../lib/channel/membership/own-address.js'
 import { resolveClusterOptions } from '../../lib/cluster/cluster-options.js'
@@ -18,6 +19,24 @@ test('ports and lists can be strings', t => {
   )
   for (const port of ['', '4e3', '0x10', '70000'])
     t.throws(() => channelOf({ receiver: { port } }), { code: 'INVALID_OPTION' })
+})
+
+test.serial('addresses that are not set give a warning', t => {
+  const warn = sinon.stub(process, 'emitWarning')
+  t.teardown(() => warn.restore())
+  for (const [membership, count] of [
+    [{ service: 'static', dns: undefined }, 1],
+    [{ service: 'static', members: [''] }, 1],
+    [{ service: 'static' }, 1],
+    [{ dns: '' }, 1],
+    [{ service: 'static', members: [] }, 0],
+    [{ dns: undefined, members: 'a:1' }, 0],
+    [{}, 0],
+  ] as const) {
+    warn.resetHistory()
+    channelOf({ membership })
+    t.is(warn.callCount, count, JSON.stringify(membership))
+  }
 })
 
 test('a link-local address is chosen last', t => {
