@@ -506,7 +506,10 @@ async function bun(): Promise<void> {
   const file = (name: string): string =>
     fileURLToPath(new URL(`../../../test/fixtures/certificates/${name}`, import.meta.url))
   const tls = { key: file('member.key'), cert: file('member.crt'), ca: file('authority.crt') }
-  for (const options of [{ group: 'clear' }, { group: 'encrypted', tls, secret }]) {
+  for (const options of [
+    { group: 'clear', secret: false as const },
+    { group: 'encrypted', tls, secret },
+  ]) {
     const [group, visitor] = [await watch(options), await withJson()]
     const server = await failOver(command(options), visitor)
     const inNode = await createCluster(options)
