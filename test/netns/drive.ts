@@ -50,10 +50,6 @@ async function equal(a: Host, b: Host, count: number): Promise<boolean> {
 }
 
 const [left = '', right = '', device = ''] = process.argv.slice(2)
-main(left, right, device).then(
-  () => process.exit(0),
-  (error: unknown) => {
-    console.error(error)
-    process.exit(1)
-  },
-)
+// If all members die, nothing is left to wait for. Only an `await` makes that a failure.
+await main(left, right, device)
+process.exit(0)

@@ -22,7 +22,7 @@ process.on('warning', (warning: Error & { code?: string }) => {
   warnings.push(warning.message)
   say()
 })
-const cluster = await createCluster(JSON.parse(process.argv[2] ?? '{}') as ClusterOptions)
+const cluster = await createCluster({ secret: false, ...(JSON.parse(process.argv[2] ?? '{}') as ClusterOptions) })
 cluster.sessions.on('created', say)
 cluster.on('memberAdded', say)
 cluster.on('memberDisappeared', () => {

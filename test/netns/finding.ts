@@ -91,10 +91,6 @@ async function main(tag: string): Promise<void> {
   await lateInterface(left, right)
 }
 
-main(process.argv[2] ?? '').then(
-  () => process.exit(0),
-  (error: unknown) => {
-    console.error(error)
-    process.exit(1)
-  },
-)
+// If all members die, nothing is left to wait for. Only an `await` makes that a failure.
+await main(process.argv[2] ?? '')
+process.exit(0)

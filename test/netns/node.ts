@@ -26,6 +26,7 @@ async function main(name: string, address: string, group: string): Promise<void>
   const cluster = await createCluster({
     name,
     group,
+    secret: false,
     membership: { service: 'multicast', bind: address, frequency: 500, dropTime: 3_000 },
     receiver: { address },
     sessions: { ack: 'none' },
