@@ -231,7 +231,7 @@ async function storeOf(config: HttpServerConfig): Promise<Store | undefined> {
     return store
   }
   if (config.stack !== 'redis') return undefined
-  const { RedisStore } = load('connect-redis') as { RedisStore: new (options: { client: unknown }) => Store }
+  const { RedisStore } = await import('connect-redis')
   const address = redisAddress(config)
   // The certificate names no host.
   const tls = {

@@ -10,7 +10,7 @@ const startMs = performance.now()
 if (stack === 'redis') {
   const client = load('redis').createClient({ url: `redis://127.0.0.1:${redisPort}` })
   void client.connect()
-  app.use(load('express-session')({ ...options, store: new (load('connect-redis').RedisStore)({ client }) }))
+  app.use(load('express-session')({ ...options, store: new (await import('connect-redis')).RedisStore({ client }) }))
 } else {
   const local = { membership: { bind: '127.0.0.1', ttl: 0 }, receiver: { address: '127.0.0.1' } }
   const cluster = load('tribeline').sharedCluster({
