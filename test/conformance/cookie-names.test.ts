@@ -115,6 +115,7 @@ for (const [title, serve] of SITES) {
     const value = await logIn(cluster, port, 'shop')
     const [id = ''] = cluster.sessions.ids()
     t.true(await isAnn(port, `trace=${id}; csrf=${sign(id, 'another secret')}; shop=${value}`))
+    t.true(await isAnn(port, `csrf=s:${sign(`${id}.token`, secret)}; shop=${value}`))
   })
 }
 
@@ -145,4 +146,12 @@ test('a store that two middlewares share never ties a session to the other name'
   cluster.sessions.on('created', ({ id }) => opens.push(opensUnder(cluster.sessions.find(id)!, 'office')))
   await logIn(cluster, await serveWith(t, office!, (req, bag) => handle(req.url, bag)), 'office')
   t.deepEqual(opens, [true])
+})
+
+test('@fastify/session 11.2 refuses a renamed cookie in the form of earlier releases', async t => {
+  const cluster = oneManager()
+  const [earlier, later] = ['@fastify/session', '@fastify/session 11.2'].map(title => new Map(SITES).get(title))
+  const value = await logIn(cluster, await earlier!(t, cluster, 'shop'), 'shop')
+  for (const name of ['office', 'shop'])
+    t.is(await isAnn(await later!(t, cluster, name), `${name}=${value}`), name === 'shop')
 })

@@ -163,3 +163,9 @@ test('secure: false also applies to the sign-on cookie of the drop-in', async t 
   const port = await expressWith(t, dropIn({ cluster: await loopbackGroup(t)('a'), ...options }))
   t.notRegex(String(await cookiesThroughProxy(t, port)), /; secure/i)
 })
+
+test('the drop-in with signOn accepts each way to say that its cookie is not secure', async t => {
+  const cluster = await loopbackGroup(t)('a')
+  for (const cookie of [{ secure: '' }, { secure: false, sameSite: 'none' }, { secure: false, partitioned: true }])
+    t.notThrows(() => dropIn({ cluster, secret, signOn: true, cookie: cookie as never }))
+})

@@ -41,13 +41,16 @@ export function idInCookie({ encryptedSessionId: signed }: Ids): string | undefi
   return signed?.includes('.') ? signed.slice(0, signed.lastIndexOf('.')) : undefined
 }
 
-/** Finds the cookie of a session object. It may have a prefix, or the signature of an older secret. */
+/** Finds the cookie of a session object. It may have a prefix, the signature of an older secret, or the plain id of before 11.2. */
 export function cookieOf(session: Ids): CookieTest {
-  const [id, signed] = [idInCookie(session), session.encryptedSessionId]
-  return value => {
-    const at = id === undefined ? -1 : value.indexOf(`${id}.`)
-    return at !== -1 && (value.slice(at) === signed || signerOf(session)?.unsign(value.slice(at)).valid !== false)
-  }
+  const isSigned = (text: string): boolean =>
+    text === session.encryptedSessionId || signerOf(session)?.unsign(text).valid !== false
+  const ids = [idInCookie(session), session.sessionId]
+  return value =>
+    ids.some(id => {
+      const signed = value.slice(0, value.lastIndexOf('.'))
+      return id !== undefined && signed.endsWith(id) && isSigned(value.slice(signed.length - id.length))
+    })
 }
 
 /** From 11.2 on, that text begins so. The key and the id follow as JSON. */
