@@ -116,6 +116,8 @@ test.serial('with a lazy cluster, the readiness check and the log give the error
     persist: false,
     logger: { info: note, warn: note, error: note },
   })
+  // The logger gets the warnings of the process until another member is created.
+  t.teardown(() => void createChannel({ secret, membership: { service: 'multicast' } }))
   const port = await serveWith(t, readyHandler(cluster), () => {})
   const [first, second] = [await httpGet(port, '/', {}), await readyResponse(cluster)]
   t.deepEqual([first.status, second.status], [503, 503])
