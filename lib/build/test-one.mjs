@@ -30,5 +30,5 @@ if (changed.length > 0) {
   await build({ ...options, entryPoints: changed }).catch(() => process.exit(1))
 }
 
-const ava = ['node_modules/ava/entrypoints/cli.mjs', ...args.map(arg => (isSource(arg) ? outputOf(arg) : arg))]
+const ava = ['node_modules/ava/entrypoints/cli.js', ...args.map(arg => (isSource(arg) ? outputOf(arg) : arg))]
 process.exit(spawnSync(process.execPath, ava, { stdio: 'inherit' }).status ?? 1)
