@@ -222,7 +222,11 @@ test("a server waits for the client's last write, and stores no empty session in
   const browser = new Browser(await serveDropIn(t, { cluster: a, cookie: { sameSite: 'auto', secure: 'auto' } }, shop))
   const { set } = await browser.get('/click', { 'x-forwarded-proto': 'https' })
   t.is(set.filter(one => one.endsWith('Secure; SameSite=None')).length, 3)
-  const behind = await serveDropIn(t, { cluster: b, saveUninitialized: true }, req => sessionOf(req)?.stale)
+  const behind = await serveDropIn(
+    t,
+    { cluster: b, saveUninitialized: true, catchUpMs: 250 },
+    req => sessionOf(req)?.stale,
+  )
   t.like(await browser.at(behind, '/'), { text: 'true', set: [] })
   t.is(wait.callCount, 1)
   t.is(b.sessions.size, 0)

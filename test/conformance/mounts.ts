@@ -10,6 +10,7 @@ import { type Bag, libraries } from './session-libraries.js'
 interface MountOptions {
   readonly cluster: Lazy<SessionHost>
   readonly principalOf?: PrincipalOf
+  readonly catchUpMs?: number
 }
 
 /** `current` returns the session after `regenerate`. */

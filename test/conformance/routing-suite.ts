@@ -44,8 +44,22 @@ export function routingSuite(test: TestFn, adapter: Adapter): void {
     }
   })
 
-  check('if the write does not arrive in time, the session is marked stale until the write arrives', async t => {
+  check('if the write does not arrive in time, the request gets status 503 and keeps its cookies', async t => {
     const { a, b, second, browser, stats } = await both(t)
+    await browser.get('/')
+    a.store.held = true
+    await browser.get('/')
+    const answer = browser.at(second, '/look')
+    while (b.store.waiting === 0) await turn()
+    b.store.giveUp()
+    t.like(await answer, { status: 503, set: [] })
+    a.store.flush()
+    t.is((await browser.at(second, '/look')).text, '2 false')
+    t.deepEqual([stats.stale, stats.unavailable], [0, 1])
+  })
+
+  check('with catchUpMs, the session is marked stale instead, until the write arrives', async t => {
+    const { a, b, second, browser, stats } = await both(t, { catchUpMs: 250 })
     await browser.get('/')
     a.store.held = true
     await browser.get('/')

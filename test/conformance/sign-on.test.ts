@@ -307,9 +307,25 @@ for (const way of ['logout', 'invalidate', 'end']) {
   })
 }
 
-test('a sign-on that is on its way keeps its cookie, and its client is told that it is late', async t => {
+test('a request gets status 503 if its sign-on is on its way and does not arrive in time', async t => {
   const [one, two] = userMembers()
   const options = { secret, signOn: true, seenCookie: false } as const
+  const shop = await adapter.serve(t, { ...options, cluster: one }, application)
+  const admin = await adapter.serve(t, { ...options, cluster: two, name: 'admin.sid' }, application)
+  const browser = new Browser(shop)
+  one.store.held = true
+  await browser.get('/login')
+  const late = browser.at(admin, '/who')
+  while (two.store.waiting === 0) await new Promise(resolve => setImmediate(resolve))
+  two.store.giveUp()
+  t.like(await late, { status: 503, set: [] })
+  one.store.flush()
+  t.is((await browser.at(admin, '/who')).text, 'ann')
+})
+
+test('with catchUpMs, such a sign-on keeps its cookie, and its client is told that it is late', async t => {
+  const [one, two] = userMembers()
+  const options = { secret, signOn: true, seenCookie: false, catchUpMs: 250 } as const
   const shop = await adapter.serve(t, { ...options, cluster: one }, application)
   const told: unknown[] = []
   const admin = await adapter.serve(t, { ...options, cluster: two, name: 'admin.sid' }, visit => {

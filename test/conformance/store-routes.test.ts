@@ -1,8 +1,12 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
+import sinon from 'sinon'
 import { SessionHttpStats, type SessionMove } from '../../lib/web/http/index.js'
 import { twoManagers } from '../helpers/session-managers.js'
 import { Browser } from './adapter-suite.js'
 import { type Bag, libraries } from './session-libraries.js'
+
+const HOUR_MS = 3_600_000
 
 const handler = async (url: string, bag: Bag, isStale: boolean): Promise<'end' | undefined> => {
   if (url === '/add') bag.views = Number(bag.views ?? 0) + 1
@@ -54,6 +58,29 @@ for (const { name, serve } of libraries) {
     while (b.store.waiting === 0) await new Promise(resolve => setImmediate(resolve))
     a.store.flush()
     t.deepEqual(JSON.parse((await answer).text), { isStale: false })
+  })
+
+  test(`${name}: a change that no cookie names waits for all owners, and a new expiry does not`, async t => {
+    const [cluster] = twoManagers()
+    const awaitOwners = sinon.spy(cluster.sessions.history, 'awaitOwners')
+    const rolling = { rolling: true, maxAge: HOUR_MS, cookie: { secure: false, maxAge: HOUR_MS } }
+    const longWaits = async (routing?: { cluster: typeof cluster; seenCookie?: false }, isBrowser = true) => {
+      const client = new Browser(await serve(t, cluster, handler, rolling, { touchAfterMs: 0 }, routing))
+      if (!isBrowser) client.headers = {}
+      const waits: boolean[] = []
+      for (const path of ['/add', '/add', '/']) {
+        awaitOwners.resetHistory()
+        // The expiry of the cookie has to move.
+        await sleep(2)
+        await client.get(path)
+        waits.push(awaitOwners.args.some(([id, , { kind }]) => id !== undefined && kind === 'unnamed'))
+      }
+      return waits
+    }
+    t.deepEqual(await longWaits(), [true, true, false])
+    t.deepEqual(await longWaits({ cluster }, false), [true, true, false])
+    t.deepEqual(await longWaits({ cluster }), [false, false, false])
+    t.deepEqual(await longWaits({ cluster, seenCookie: false }, false), [false, false, false])
   })
 
   test(`${name}: a request is stale if its client’s last write does not arrive in time`, async t => {

@@ -7,6 +7,7 @@ export function gateRequest(cookie?: string): GateRequest<undefined> {
     method: 'GET',
     url: '/',
     isSecure: false,
+    isGone: false,
     header: name => (name === 'cookie' ? cookie : undefined),
   }
 }

@@ -80,7 +80,7 @@ export function memoryMember(
         ...parts,
         seed: 1,
         channel: channelOf(store instanceof MemoryRecordStore ? store : undefined),
-        ack: receipts.ack,
+        send: { ack: receipts.ack, copies: 1, ackTimeoutMs: 1_000 },
         backend: { ...backend, topology },
         keyOf: id => ids.key(id),
       }),

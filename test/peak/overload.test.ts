@@ -143,8 +143,7 @@ test.serial('pages that render after an unbounded query fail no probe, and cause
 })
 
 test.serial('a server that is busy with public pages keeps up with the writes of the others', async t => {
-  // With turns of 320 ms, the manual allows a second for such a burst, and says to raise `catchUpMs`.
-  const site = new Site(t, { renderMs: 40, catchUpMs: 2_000 })
+  const site = new Site(t, { renderMs: 40 })
   const [writer, , busy] = await site.add(3)
   await site.rush(8, ['public'], busy)
   await site.serve(75)

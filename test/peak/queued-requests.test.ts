@@ -374,7 +374,7 @@ test.serial('stale sessions cause one warning, which names the remedy', async t 
   }
   const join = loopbackGroup(t)
   const members = [await join('a'), await join('b', { interceptors: [loss] })]
-  const [atA, atB] = await Promise.all(members.map(cluster => mounts[0]!.serve(t, { cluster })))
+  const [atA, atB] = await Promise.all(members.map(cluster => mounts[0]!.serve(t, { cluster, catchUpMs: 250 })))
   const browser = new Browser(atA!)
   await browser.get('/?cart=1')
   isLosing = true

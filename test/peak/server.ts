@@ -34,7 +34,6 @@ export interface Application {
   /** How long each page blocks its process. Default 10. */
   readonly renderMs?: number
   /** The option of the drop-in. */
-  readonly catchUpMs?: number
 }
 
 /** The orders of a web server. It tells its parent the codes of its warnings, and events that load must not cause. */
@@ -60,7 +59,7 @@ function render(ms = 10): void {
 }
 
 function expressApp(application: Application): RequestListener {
-  const { hasStore, shedder, maxEventLoopDelay, poolSize = 0, renderMs, catchUpMs } = application
+  const { hasStore, shedder, maxEventLoopDelay, poolSize = 0, renderMs } = application
   const app = express().get('/ready', readyHandler(cluster))
   app.use('/admin', adminHandler(cluster, { authorize: () => ['read'] }))
   const isTooBusy = shedder && load(shedder)
@@ -87,7 +86,7 @@ function expressApp(application: Application): RequestListener {
   const options = { secret, resave: false, saveUninitialized: false }
   if (hasStore)
     app.use(routeCookie({ cluster, secret }), expressSession({ ...options, store: new TribelineStore({ cluster }) }))
-  else app.use(session({ ...options, cluster, ...(catchUpMs && { catchUpMs }) }))
+  else app.use(session({ ...options, cluster }))
   const dataOf = (req: Request): { user?: string; count?: number } => (req.session ?? {}) as object
   const shown = (req: Request): string => (dataOf(req).user ? `${dataOf(req).user} ${dataOf(req).count}` : 'nobody')
   page('read', (_, req) => shown(req))

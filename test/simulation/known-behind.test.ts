@@ -37,12 +37,13 @@ for (const api of ['middleware', 'store with routeCookie'] as const) {
     t.is((await shops.request('c', '/read', jar)).status, 200)
   })
 
-  test(`${api}: another missing write makes the session stale`, async t => {
+  test(`${api}: another missing write makes the session stale once its writer has gone`, async t => {
     const shops = await three(api)
     const login = await shops.request('a', '/login/ann/plain')
     await shops.group.run(100)
     shops.group.partition(['a', 'b'], ['c'])
     const { jar } = await shops.request('a', '/write/tea/small', login.jar)
+    await shops.group.run(6_000)
     t.like(await shops.request('c', '/read', jar), { user: 'ann', isStale: true })
   })
 }

@@ -1,6 +1,7 @@
 import { stepOf } from '../../base/runtime/time-limit.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peer, Peers } from '../copy/peers.js'
+import type { GoesOn } from '../model/record-store.js'
 import { type Dot, dotText } from '../model/stamp.js'
 
 /** Largest number of waiting callers. Above it, a caller learns at once that the delta is not here. */
@@ -14,6 +15,7 @@ interface Caller {
   countedAtMs: number
   readonly stepMs: number
   readonly run: (here: boolean) => void
+  readonly goesOn: GoesOn | undefined
 }
 
 interface Waiting {
@@ -46,15 +48,15 @@ export class CatchUp {
     return this.#size
   }
 
-  /** Calls `done` once: with true as soon as the delta is part of this copy, or with false after `timeoutMs`. */
-  wait(dot: Dot, timeoutMs: number, done: (here: boolean) => void): void {
+  /** Calls `done` once: with true as soon as the delta is part of this copy, or with false when the time is up. */
+  wait(dot: Dot, timeoutMs: number, done: (here: boolean) => void, goesOn?: GoesOn): void {
     if (this.#copy.seen.has(dot.origin, dot.seq)) return done(true)
     this.waits++
     const name = dotText(dot)
     const entry = this.#waiting.get(name)
     // A tick that comes a little late is no pause.
     const stepMs = Math.max(stepOf(timeoutMs), 2 * this.#copy.options.tickMs)
-    const one = { leftMs: timeoutMs, countedAtMs: this.#copy.env.monotonic(), stepMs, run: done }
+    const one = { leftMs: timeoutMs, countedAtMs: this.#copy.env.monotonic(), stepMs, run: done, goesOn }
     const present = this.#peers.present()
     if (this.#isClosed || present.length === 0 || this.#size >= WAITING_MAX) {
       this.timeouts++
@@ -117,18 +119,21 @@ export class CatchUp {
     const now = this.#copy.env.monotonic()
     for (const [name, entry] of [...this.#waiting]) {
       for (const caller of entry.done) {
-        caller.leftMs -= this.#isClosed ? Infinity : Math.min(now - caller.countedAtMs, caller.stepMs)
+        caller.leftMs -= Math.min(now - caller.countedAtMs, caller.stepMs)
         caller.countedAtMs = now
       }
-      const late = entry.done.filter(({ leftMs }) => leftMs <= 0)
-      if (late.length === 0) continue
-      const rest = entry.done.filter(({ leftMs }) => leftMs > 0)
-      if (rest.length === 0) this.#waiting.delete(name)
+      const { late, rest } = Object.groupBy(entry.done, one => (this.#isLate(one) ? 'late' : 'rest'))
+      if (late === undefined) continue
+      if (rest === undefined) this.#waiting.delete(name)
       else this.#waiting.set(name, { ...entry, done: rest })
       this.timeouts += late.length
       this.#size -= late.length
       for (const { run } of late) run(false)
     }
+  }
+
+  #isLate({ leftMs, goesOn }: Caller): boolean {
+    return this.#isClosed || (leftMs <= 0 && goesOn?.(-leftMs) !== true)
   }
 
   #settle(name: string, { done }: Waiting): void {

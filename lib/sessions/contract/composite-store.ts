@@ -1,6 +1,7 @@
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type {
   AttributeWrites,
+  GoesOn,
   IssuedDelta,
   RecordStore,
   ReplicatedStore,
@@ -116,9 +117,9 @@ export class CompositeStore implements ReplicatedStore {
     return this.#replicated.isEverywhere(key, dots)
   }
 
-  catchUp(dot: Dot, timeoutMs: number, done: (here: boolean) => void): void {
+  catchUp(dot: Dot, timeoutMs: number, done: (here: boolean) => void, goesOn?: GoesOn): void {
     if (this.#isPartitionedWrite(dot.origin)) done(true)
-    else this.#replicated.catchUp(dot, timeoutMs, done)
+    else this.#replicated.catchUp(dot, timeoutMs, done, goesOn)
   }
 
   #touchSignOn(key: RecordKey): void {

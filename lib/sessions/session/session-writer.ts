@@ -14,6 +14,7 @@ import { COMMIT_NAMES, type CommitOptions, checkOverride, type DeltaManagerOptio
 import { debug, traceCommit } from './diagnostics.js'
 import type { IdHistory } from './ids/id-history.js'
 import { LargeAttributes } from './large-attributes.js'
+import { COOKIE } from './library-cookie.js'
 import type { LocalAttributes } from './local-attributes.js'
 import type { LocalRule } from './local-rule.js'
 import type { Logouts } from './logouts.js'
@@ -131,7 +132,7 @@ export class SessionWriter {
   #commitNew(session: Session, options: CommitOptions): Promise<SendReceipt> | undefined {
     const { pendingDelta: delta } = session
     const writes = delta.writes(options.detect ?? this.#deps.options.detect)
-    const isEmpty = delta.kept === undefined && !writes.has(PRINCIPAL) && ![...writes.keys()].some(isAttribute)
+    const isEmpty = delta.kept === undefined && !hasData(writes)
     if (options.storeEmpty !== true && isEmpty) return this.#unchanged()
     const all: DeltaWrites = new SmallMap([...writes, [PUBLIC_ID, Buffer.from(session.id)] as const])
     const send = this.#sending(session, options)
@@ -179,7 +180,7 @@ export class SessionWriter {
     if (values !== undefined) for (const [stored, value] of values) delta.adopt(stored, value)
     this.#stored(session, key, writes)
     this.#large.check(writes, delta.scope)
-    return this.#sent(session, issued, send)
+    return this.#sent(session, issued, send, writes.has(COOKIE) && !hasData(writes))
   }
 
   /** Applies the merge strategy: returns what to write, considering what other requests have written. */
@@ -241,13 +242,18 @@ export class SessionWriter {
     session: Session,
     issued: IssuedDelta | undefined,
     send: PendingReceipt<Session>,
+    isTouch = false,
   ): Promise<SendReceipt> | undefined {
     if (issued === undefined) return this.#deps.isEvicted(session) ? traceCommit(unavailable(), 0) : undefined
-    session.wrote(issued.dot, issued.bytes)
+    session.wrote(issued.dot, issued.bytes, isTouch)
     this.#deps.count.committed++
     if (debug.enabled) debug('write of %d bytes sent (ack: %s, copies: %s)', issued.bytes, send.ack, send.copies)
     return traceCommit(send.promise(), issued.bytes)
   }
+}
+
+function hasData(writes: DeltaWrites): boolean {
+  return writes.has(PRINCIPAL) || [...writes.keys()].some(isAttribute)
 }
 
 function debugShortfall({ applied, wanted, faulty }: SendReceipt, isLost: boolean): void {

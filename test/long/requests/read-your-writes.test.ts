@@ -2,8 +2,6 @@ import test from 'ava'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/index.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
-import type { Admitted } from '../../../lib/web/http/requests/admit/admission.js'
-import { ALL_SEEN, type Unseen } from '../../../lib/web/http/requests/admit/read-your-writes.js'
 import { outcomesOf } from '../../../lib/web/http/requests/request-outcomes.js'
 import { SessionGate } from '../../../lib/web/http/requests/session-gate.js'
 import { SessionHttpStats } from '../../../lib/web/http/requests/session-http-stats.js'
@@ -11,6 +9,7 @@ import type { ChannelFaults } from '../../helpers/fault-interceptor.js'
 import { faultInterceptor } from '../../helpers/fault-interceptor.js'
 import { gateRequest } from '../../helpers/gate-request.js'
 import { seeds } from '../../helpers/seed.js'
+import { settled } from '../../simulation/counters.js'
 
 const NAMES = ['a', 'b', 'c']
 const STEPS = 60
@@ -28,20 +27,23 @@ interface Step {
   readonly n: number
 }
 
+const REFUSED: Step = { stale: true, n: Number.NaN }
+const BRIEFLY = { catchUpMs: 250 }
+
 /** Members whose messages get lost and late, with a client that goes from one to another with every request. */
 class Tour {
   readonly stats = new SessionHttpStats()
   readonly sim: SimCluster<Node>
   readonly #cookies = new Map<string, string>()
 
-  constructor(seed: number, faults: ChannelFaults) {
+  constructor(seed: number, faults: ChannelFaults, waits: { catchUpMs?: number } = {}) {
     const random = new SimRandom(`faults ${seed}`)
     this.sim = new SimCluster<Node>({
       seed,
       launch: async ({ name, runtime }) => {
         const interceptors = [faultInterceptor(faults, random)]
         const cluster = await createCluster({ name, runtime, interceptors, sessions: { ack: 'none' } })
-        return { cluster, gate: new SessionGate<undefined>({ cluster, secret, stats: this.stats }) }
+        return { cluster, gate: new SessionGate<undefined>({ cluster, secret, stats: this.stats, ...waits }) }
       },
     })
   }
@@ -50,16 +52,10 @@ class Tour {
   async visit(name: string, mayWrite: (step: Step) => boolean): Promise<Step> {
     const { cluster, gate } = this.sim.node(name)
     const header = [...this.#cookies].map(([key, value]) => `${key}=${value}`).join('; ')
-    let unseen: Unseen | undefined
-    const wait = gate.admit(gateRequest(header)) as Admitted | Promise<Admitted>
-    if (!(wait instanceof Promise)) unseen = wait.unseen
-    else {
-      void wait.then(found => {
-        unseen = found.unseen
-      })
-      await this.sim.runUntil(() => unseen !== undefined, { within: 10_000, what: 'the request goes on' })
-    }
-    const known = unseen ?? ALL_SEEN
+    const wait = gate.admit(gateRequest(header))
+    const admission = wait instanceof Promise ? await settled(this.sim, wait) : wait
+    if (admission.kind !== 'proceed') return REFUSED
+    const known = admission.unseen
     const session = gate.find(gate.read(header), undefined, undefined) ?? gate.create(undefined, undefined)
     const step = { stale: known.lacking.length > 0, n: session.get<number>('n') ?? 0 }
     if (mayWrite(step)) {
@@ -80,11 +76,29 @@ class Tour {
   }
 }
 
-test('lost and late messages: who reads less than was written is told so', async t => {
+test('lost and late messages: a client reads all that it has written, or is refused', async t => {
+  let waits = 0
+  for (const seed of seeds(12)) {
+    const tour = new Tour(seed, { drop: 0.3, duplicate: 0.1, delay: 0.4, fullQueue: 0, delayMaxMs: 600 })
+    await tour.sim.started(...NAMES)
+    const random = new SimRandom(`client ${seed}`)
+    let written = 0
+    for (let step = 0; step < STEPS; step++) {
+      const visit = await tour.visit(NAMES[random.between(0, NAMES.length - 1)] as string, () => true)
+      if (visit !== REFUSED) t.deepEqual(visit, { stale: false, n: written++ }, `seed ${seed}, step ${step}`)
+      await tour.sim.run(random.between(0, 20))
+    }
+    t.true(written > STEPS / 2, `seed ${seed}: ${written} writes`)
+    waits += tour.stats.waits
+  }
+  t.true(waits > (100 * seeds(12).length) / 12, `${waits} waits`)
+})
+
+test('with catchUpMs, who reads less than was written is told so', async t => {
   let waits = 0
   let stale = 0
   for (const seed of seeds(12)) {
-    const tour = new Tour(seed, { drop: 0.3, duplicate: 0.1, delay: 0.4, fullQueue: 0, delayMaxMs: 600 })
+    const tour = new Tour(seed, { drop: 0.3, duplicate: 0.1, delay: 0.4, fullQueue: 0, delayMaxMs: 600 }, BRIEFLY)
     await tour.sim.started(...NAMES)
     const random = new SimRandom(`client ${seed}`)
     let written = 0
@@ -111,7 +125,7 @@ test('lost and late messages: who reads less than was written is told so', async
 test('stale requests that write all the same: what they lacked is still asked for, and nothing lacks in the end', async t => {
   for (const seed of seeds(6)) {
     const faults: ChannelFaults = { drop: 0.5, duplicate: 0, delay: 0.4, fullQueue: 0, delayMaxMs: 600 }
-    const tour = new Tour(seed, faults)
+    const tour = new Tour(seed, faults, BRIEFLY)
     await tour.sim.started(...NAMES)
     const random = new SimRandom(`client ${seed}`)
     for (let step = 0; step < STEPS; step++) {

@@ -24,10 +24,10 @@ export interface RawResponse {
   readonly location?: string | undefined
 }
 
-/** Sends a GET request as a browser does. `done` may be called more than once. */
-export function get(server: Server, path: string, before: Jar, done: (response: HttpResponse) => void): void {
+/** Sends a GET request as a browser does. `done` may be called more than once. The result hangs up. */
+export function get(server: Server, path: string, before: Jar, done: (response: HttpResponse) => void): () => void {
   const cookie = [...before].map(pair => pair.join('=')).join('; ')
-  send(server, path, { ...BROWSER, ...(cookie !== '' && { cookie }) }, ({ status, body, cookies }) => {
+  return send(server, path, { ...BROWSER, ...(cookie !== '' && { cookie }) }, ({ status, body, cookies }) => {
     if (cookies === undefined) return done({ status, body, jar: before })
     const [jar, set] = [new Map(before), new Map<string, string>()]
     for (const one of cookies) {
@@ -40,13 +40,13 @@ export function get(server: Server, path: string, before: Jar, done: (response: 
   })
 }
 
-/** Sends a GET request through Node's HTTP server, on a connection in memory. `done` may be called more than once. */
+/** Sends a GET request through Node's HTTP server, on a connection in memory. `done` may be called more than once. The result hangs up. */
 export function send(
   server: Server,
   path: string,
   headers: Readonly<Record<string, string>>,
   done: (response: RawResponse) => void,
-): void {
+): () => void {
   let received = ''
   const socket = new Duplex({
     read() {},
@@ -62,6 +62,7 @@ export function send(
   server.emit('connection', socket)
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`)
   socket.push(`GET ${path} HTTP/1.0\r\nHost: shop\r\n${lines.join('')}\r\n`)
+  return () => void socket.destroy()
 }
 
 /** Undefined if the response is not complete. */

@@ -3,7 +3,13 @@ import { promisify } from 'node:util'
 import express, { type ErrorRequestHandler, type Express, type Request } from 'express'
 import session from 'express-session'
 import type { Cluster } from '../../../lib/index.js'
-import { isStale, routeCookie, sessionOf as storedOf, TribelineStore } from '../../../lib/web/http/express.js'
+import {
+  isStale,
+  type RouteCookieOptions,
+  routeCookie,
+  sessionOf as storedOf,
+  TribelineStore,
+} from '../../../lib/web/http/express.js'
 import { clusterSession, sessionOf } from '../../../lib/web/http/index.js'
 
 /** The ways in which an application gets its sessions. */
@@ -30,14 +36,17 @@ interface Sessions {
   isStale(req: Request): boolean
 }
 
+type Options = RouteCookieOptions & { readonly cluster: Cluster }
+
 const secret = 'the secret of a simulated shop'
 const TOO_LARGE = 'x'.repeat(1_100_000)
 
 /** An application that uses only the public API. The server does not listen: hand it connections. */
-export function shop(cluster: Cluster, api: Api, genid: () => string): Server {
+export function shop(cluster: Cluster, api: Api, genid: () => string, catchUpMs?: number): Server {
   // With this `env`, Express logs no errors.
   const app = express().set('env', 'test').set('etag', false)
-  const sessions = api === 'middleware' ? useMiddleware(app, cluster) : useStore(app, cluster, api, genid)
+  const options = { cluster, secret, onError() {}, ...(catchUpMs !== undefined && { catchUpMs }) }
+  const sessions = api === 'middleware' ? useMiddleware(app, options) : useStore(app, options, api, genid)
   const page = (req: Request): object => {
     const data = sessions.data(req)
     const user = data['user']
@@ -77,8 +86,8 @@ const onError: ErrorRequestHandler = (error, _req, res, _next) => {
     .send(String(error))
 }
 
-function useMiddleware(app: Express, cluster: Cluster): Sessions {
-  app.use(clusterSession({ cluster, secret, onError() {} }))
+function useMiddleware(app: Express, options: Options): Sessions {
+  app.use(clusterSession(options))
   return {
     data: req => sessionOf(req) as never,
     login: (req, user, regenerates) => (regenerates ? sessionOf(req)!.regenerate() : sessionOf(req)!).login(user),
@@ -87,13 +96,14 @@ function useMiddleware(app: Express, cluster: Cluster): Sessions {
   }
 }
 
-function useStore(app: Express, cluster: Cluster, api: Api, genid: () => string): Sessions {
+function useStore(app: Express, options: Options, api: Api, genid: () => string): Sessions {
+  const { cluster } = options
   const store = new TribelineStore({ cluster })
   const call = (target: object, method: string): Promise<object> => promisify(Reflect.get(target, method)).call(target)
   app.get('/all', async (_req, res) => res.json({ ids: Object.keys(await call(store, 'all')) }))
   app.get('/length', async (_req, res) => res.json({ length: await call(store, 'length') }))
   app.get('/clear', async (_req, res) => res.json(await call(store, 'clear').then(() => ({ outcome: 'met' }))))
-  if (api === 'store with routeCookie') app.use(routeCookie({ cluster, secret, onError() {} }))
+  if (api === 'store with routeCookie') app.use(routeCookie(options))
   app.use(session({ secret, store, genid, resave: false, saveUninitialized: false }))
   return {
     data: req => req.session as never,

@@ -1,5 +1,5 @@
 import type { Server } from 'node:http'
-import { type Cluster, createCluster, type SessionsOptions } from '../../../lib/index.js'
+import { type Cluster, createCluster, type Interceptor, type SessionsOptions } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { get, type HttpResponse, type Jar } from './memory-http.js'
 import { type Api, type Page, shop } from './shop.js'
@@ -7,32 +7,45 @@ import { type Api, type Page, shop } from './shop.js'
 /** A response, with the page if it was a success. */
 export type Shown = HttpResponse & Page
 
+/** Rarely needed options of the servers. */
+export interface Extras {
+  readonly catchUpMs?: number
+  readonly interceptors?: Interceptor[]
+}
+
 /** Simulated servers of the shop. */
 export class Shops {
   readonly group: SimCluster<{ readonly cluster: Cluster; readonly server: Server }>
 
-  constructor(seed: number, sessionsOf: (name: string) => SessionsOptions = () => ({}), api: Api = 'middleware') {
+  constructor(
+    seed: number,
+    sessionsOf: (name: string) => SessionsOptions = () => ({}),
+    api: Api = 'middleware',
+    { catchUpMs, interceptors = [] }: Extras = {},
+  ) {
     this.group = new SimCluster({
       seed,
       async launch({ name, runtime }) {
-        const cluster = await createCluster({ name, runtime, sessions: sessionsOf(name) })
+        const cluster = await createCluster({ name, runtime, interceptors, sessions: sessionsOf(name) })
         return {
           cluster,
-          server: shop(cluster, api, () => Buffer.from(runtime.random.bytes(24)).toString('base64url')),
+          server: shop(cluster, api, () => Buffer.from(runtime.random.bytes(24)).toString('base64url'), catchUpMs),
         }
       },
     })
   }
 
-  /** Sends a request. Somebody else must let the time run. */
-  send(name: string, path: string, jar: Jar, done: (shown: Shown) => void): void {
+  /** Sends a request. Somebody else must let the time run. The result hangs up. */
+  send(name: string, path: string, jar: Jar, done: (shown: Shown) => void): () => void {
     let isDone = false
-    this.group.member(name).runtime.process.enter(() =>
-      get(this.group.node(name).server, path, jar, response => {
+    let hangUp: (() => void) | undefined
+    this.group.member(name).runtime.process.enter(() => {
+      hangUp = get(this.group.node(name).server, path, jar, response => {
         if (!isDone) done({ ...response, ...(response.status === 200 && JSON.parse(response.body)) })
         isDone = true
-      }),
-    )
+      })
+    })
+    return () => hangUp?.()
   }
 
   /** Lets the time run until the response. */

@@ -40,8 +40,8 @@ export interface HistoryDeps extends Pick<SessionEnvironment, 'store' | 'onChang
   readonly seed: number
   readonly channel: Channel
   readonly backend: Pick<SessionBackend, 'peek' | 'topology' | 'noteWrite' | 'outlastCaches'>
-  /** The cluster's option `sessions.ack`. */
-  readonly ack: CommitOptions['ack']
+  /** How the cluster acknowledges writes by default. */
+  readonly send: Required<Pick<CommitOptions, 'ack' | 'copies' | 'ackTimeoutMs'>>
   readonly isStandalone?: boolean
   keyOf(id: string): RecordKey | undefined
 }

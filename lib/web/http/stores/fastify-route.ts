@@ -65,6 +65,7 @@ function outcomeOf(request: FastifyRequest, isLate: boolean): LibraryVisit {
   return {
     foundId: isSame && session && carriedBy(session) !== undefined ? id : undefined,
     written: tokens.filter(token => token !== undefined),
+    writer: view,
     isDecisive: !isSame || view?.isNew === true,
   }
 }

@@ -34,10 +34,11 @@ export function routeCookie(options: RouteCookieOptions): Middleware {
     const client = new NodeRequest(ctx.req, ctx.originalUrl, () => ctx.secure)
     return await carryOutInKoa(gate.admit(client), ctx, next, admitted => {
       route(gate, client, ctx.res, admitted, () => {
-        const { id, written, isRegenerated } = visitOf(ctx.req)
+        const { id, views, written, isRegenerated } = visitOf(ctx.req)
         return {
           foundId: id,
           written: [...(written?.values() ?? [])],
+          writer: [...(views?.values() ?? [])].at(-1),
           isDecisive: isRegenerated === true || id === undefined || written?.has(id) !== true,
         }
       })

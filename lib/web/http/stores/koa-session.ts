@@ -128,7 +128,7 @@ export class KoaSessionStore {
       const cookie = cookieOf(session, maxAge, base ?? this.#stored.find(key))
       const hasNextUser = visit.succession?.hasNextUser(base, data)
       const [isReadOnly, isSuccessor] = [this.#isReadOnly(ctx), visit.isRegenerated === true]
-      const saving = { base, isReadOnly, isSuccessor, hasNextUser, cookieName: cookieNameIn(ctx) }
+      const saving = { base, res, isReadOnly, isSuccessor, hasNextUser, cookieName: cookieNameIn(ctx) }
       const { view, receipt } = this.#stored.save(key, data, cookie, saving)
       if (view !== undefined) {
         remember(visit, key, view)

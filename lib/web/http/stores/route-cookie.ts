@@ -23,12 +23,12 @@ interface ExpressSessionRequest extends IncomingMessage {
  * app.use(session({ secret, store: new TribelineStore({ cluster }), resave: false, saveUninitialized: false }))
  * ```
  *
- * - Before the session is loaded, a request waits for the client's last write at another member, up to `catchUpMs`. If
- *   the write does not arrive in that time, {@link isStale} returns true.
+ * - Before the session is loaded, a request waits for the client's last write at another member; see `catchUpMs`. If
+ *   it goes on without that write, {@link isStale} returns true.
  * - The response names the request's own write in a signed cookie, and this member in the route cookie.
  * - If the headers go out before `res.end`, the store saves the session at that moment. Its errors go to `onError`.
  *
- * If the cookie cannot name a write, the response waits briefly until the other members have it. That is so for clients
+ * If the cookie cannot name a write, the response waits up to a second until the other members have it. That is so for clients
  * other than browsers, and for changes that a stream makes after its headers.
  *
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
@@ -44,6 +44,7 @@ export function routeCookie(options: RouteCookieOptions): SessionHandler {
       visitOf(req).report = report
       route(gate, client, res, admitted, () => ({
         written: writtenBy(req),
+        writer: viewOf(req.session ?? undefined),
         isDecisive: !req.session || viewOf(req.session)?.isNew === true,
       }))
       gate.reportMove(gate.read(req.headers.cookie), req)

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Session } from '../../../sessions/session/session.js'
 import { nameOf } from '../cookies/shared-caches.js'
 import type { Admitted } from '../requests/admit/admission.js'
 import type { NodeRequest } from '../requests/exchanges/node-request.js'
@@ -35,6 +36,8 @@ export interface LibraryVisit {
   readonly foundId?: string | undefined
   /** Tokens that name the writes of the library's store for this request. */
   readonly written: readonly string[]
+  /** The view that has made the last of them. */
+  readonly writer: Session | undefined
   /** Whether the last of them began or ended a session. */
   readonly isDecisive: boolean
 }
@@ -53,10 +56,11 @@ export function route(
   getVisit: () => LibraryVisit,
 ): void {
   const { request: req } = client
+  visitOf(req).isRouted = true
   if (admitted.isStale) visitOf(req).isStale = true
   beforeHeaders(res, args => {
     const sent = gate.read(req.headers.cookie)
-    const { foundId, written, isDecisive } = getVisit()
+    const { foundId, written, writer, isDecisive } = getVisit()
     if (foundId !== undefined) gate.reportMove({ ...sent, id: foundId }, req)
     else if (sent.id === undefined || gate.sessions.manager.find(sent.id) === undefined)
       gate.notFound(req.headers.cookie)
@@ -74,12 +78,13 @@ export function route(
       writes: written.length > 0 ? 'named' : 'none',
     })
     addCookies(res, args, cookieList(plan, { session, others: NONE, helpers }).slice(session === undefined ? 0 : 1))
-    holdOutput(res, gate.awaitOwners(plan.wait, written))
+    holdOutput(res, gate.awaitOwners(plan.wait, written, writer))
     let covered = written
     const afterLateWrite = (): Promise<void> | undefined => {
-      const late = getVisit().written.filter(token => !covered.includes(token))
+      const now = getVisit()
+      const late = now.written.filter(token => !covered.includes(token))
       covered = [...covered, ...late]
-      return late.length > 0 ? gate.awaitOwners('caches', late) : undefined
+      return late.length > 0 ? gate.awaitOwners('caches', late, now.writer) : undefined
     }
     visitOf(req).afterLateWrite = afterLateWrite
     // A shared cache would send all visitors to this member.

@@ -39,6 +39,8 @@ export interface StoreVisit {
   written?: Map<string, string>
   /** Whether the request has ended its stored session in order to begin another. */
   isRegenerated?: boolean
+  /** Whether `routeCookie` has seen the request, and so takes care that the client reads its writes. */
+  isRouted?: boolean
   /** Tokens that name the client's last writes. */
   tokens?: readonly string[]
   /** Whether this member lacks one of these writes. */

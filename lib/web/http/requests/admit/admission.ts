@@ -3,10 +3,11 @@ import type { Session } from '../../../../sessions/session/session.js'
 import type { SeenCookies } from '../../cookies/seen-cookie.js'
 import type { ClientConnection } from '../../cookies/session-cookie.js'
 import type { OwnResponse } from '../respond/refusal.js'
+import type { WaitingClient } from './missing-writes.js'
 import { ALL_SEEN, type Unseen } from './read-your-writes.js'
 
 /** A request in any framework. */
-export interface GateRequest<R> extends ClientConnection {
+export interface GateRequest<R> extends ClientConnection, WaitingClient {
   /** The framework's object, for the application's callbacks. */
   readonly request: R
   readonly method: string | undefined

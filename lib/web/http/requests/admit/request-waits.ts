@@ -113,11 +113,13 @@ export class RequestWaits {
     const beganMs = steadyMs()
     if (sessions.manager.whenFresh() !== undefined) stats.waits++
     const wasFresh = await untilFresh(sessions)
-    const isStale = wasFresh && (await readYourWrites?.catchUp(lacking, readYourWrites.awaited(seen))) === false
+    if (wasFresh) await readYourWrites?.catchUp(seen, lacking, client)
     const isFresh = wasFresh && (await untilFresh(sessions))
     stats.waitMs += Math.max(0, steadyMs() - beganMs)
     if (!isFresh) return this.unavailable('stalled')
-    if (readYourWrites?.awaited(seen) !== undefined) return this.unavailable('missing_write')
+    const outcome = readYourWrites?.outcome(seen, lacking)
+    if (outcome === 'refused') return this.lacksWrite(client)
+    const isStale = outcome === 'stale'
     if (isStale) stats.stale++
     const admission = await this.#load(client, seen, {
       kind: 'proceed',
@@ -187,6 +189,11 @@ export class RequestWaits {
       if (states.includes('unavailable')) return { ...this.unavailable(), ...(why !== undefined && { why }) }
       return open(admitted.isStale || states.includes('stale'))
     })
+  }
+
+  /** Refuses a request, because a write of its client is missing. That is not counted if the client has stopped waiting. */
+  lacksWrite({ isGone }: Client): Admission {
+    return isGone ? { kind: 'unavailable', ...UNAVAILABLE } : this.unavailable('missing_write')
   }
 
   unavailable(symptom: UnavailableCause = 'read_failed'): Admission {

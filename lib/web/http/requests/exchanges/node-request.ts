@@ -22,6 +22,10 @@ export class NodeRequest implements GateRequest<IncomingMessage> {
     return this.#isSecure?.() === true || isSecureRequest(this.request)
   }
 
+  get isGone(): boolean {
+    return this.request.socket?.destroyed === true
+  }
+
   header(name: 'accept' | 'cookie' | 'sec-fetch-site' | 'upgrade'): string | undefined {
     return this.request.headers[name]
   }

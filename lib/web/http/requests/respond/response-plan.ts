@@ -34,10 +34,11 @@ export interface ResponseFacts {
 }
 
 /**
- * What a response waits for after its writes are acknowledged. `owners`: until the other members can read them. `caches`: the same, or,
+ * What a response waits for after its writes are acknowledged. `owners`: until the other members can read them. `briefly`: the same
+ * for a short time, because the client is a browser, although it has not shown yet that it keeps our cookies. `caches`: as `owners`, or,
  * if there are no members to ask, until the caches of a database have expired.
  */
-export type Wait = 'nothing' | 'owners' | 'caches'
+export type Wait = 'nothing' | 'briefly' | 'owners' | 'caches'
 
 /** The result of {@link planResponse}. */
 export interface ResponsePlan {
@@ -72,7 +73,8 @@ export function planResponse(facts: ResponseFacts): ResponsePlan {
 
 function waitOf({ client, writes }: ResponseFacts): Wait {
   if (writes === 'none' || (writes === 'named' && namesItsWrites(client))) return 'nothing'
-  return writes === 'unnamed' ? 'caches' : 'owners'
+  if (writes === 'unnamed') return 'caches'
+  return client.isBrowser ? 'briefly' : 'owners'
 }
 
 /** The `Set-Cookie` values of a response, by kind. */
