@@ -1,23 +1,40 @@
 import type { Clock } from '../base/runtime/runtime.js'
-import { sleep, TimeLimit } from '../base/runtime/time-limit.js'
+import { inTime, sleep, TimeLimit } from '../base/runtime/time-limit.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { RpcChannel, RpcHandler } from '../channel/rpc/rpc-channel.js'
 import type { SendReceipt } from '../channel/topic.js'
+import type { Dot } from './model/stamp.js'
 import type { RecordPersistence } from './record-persistence.js'
 import type { PersistedCopy } from './repair/persisted-copy.js'
 
 /** A member that could not confirm a write is asked again after this. */
 const AGAIN_MS = 20
 const CONFIRM_MS = 1_000
+/** How long a logout without a journal waits for the first disk. It may be slow, or pass to the next process in a reload. */
+const FIRST_DISK_MS = 5_000
+/** The third part of a request about a logout. Releases that do not know it respond as to any write. */
+const LOGOUT = 'logout'
 
 /** Completes the receipt of a write that must be persisted by several members. `copies` and `timeoutMs` are those of the write. */
 export type StoredReceipt = (applied: SendReceipt, copies: number | 'all', timeoutMs: number) => Promise<SendReceipt>
 
+/** Which disks a logout waits for, unless a journal has it. */
+export interface LogoutDisks {
+  /** Names of the members that store the session. Undefined: all do. */
+  readonly owners: readonly string[] | undefined
+  /** Whether it waits for each of their disks, and not only for the first. */
+  readonly awaitsEach: boolean
+}
+
 interface StoredWritesDeps {
   readonly clock: Clock
-  readonly persistence: RecordPersistence
+  /** Undefined if this member has no disk. It then only asks. */
+  readonly persistence: RecordPersistence | undefined
   readonly copy: PersistedCopy
   members(): readonly Member[]
+  isSilent(id: MemberId): boolean
+  /** Whether this member has reported that its disk cannot be written. */
+  hasDiskProblem(): boolean
   openRpc(handler: RpcHandler): RpcChannel
 }
 
@@ -29,25 +46,74 @@ export class StoredWrites {
   constructor(deps: StoredWritesDeps) {
     this.#deps = deps
     this.#rpc = deps.openRpc(async request => {
-      const [origin, seq, mayBeLater] = request as unknown[]
+      const [origin, seq, kind] = request as unknown[]
       if (typeof origin !== 'string' || typeof seq !== 'number') throw new Error('Not a request about a write')
-      if (!deps.copy.hasAllUpTo({ origin, seq })) throw new Error('Some writes are not here')
-      const isStored = mayBeLater === true ? deps.copy.folder.isHolder : await deps.persistence.stored()
-      if (!isStored) throw new Error('Writes are not persisted at present')
+      if (!(await this.#confirms({ origin, seq }, kind))) throw new Error('The writes are not persisted here')
     })
   }
 
-  /** Runs a logout. `isStored` is undefined if the journal has it. Otherwise it asks whether any database has it. */
-  logOut<T>(work: () => T): { readonly result: T; readonly isStored: (() => Promise<boolean>) | undefined } {
-    const { result, isJournaled } = this.#deps.copy.journaled.asLogout(work)
+  /** Runs a logout. `isStored` is undefined if it needs no database. Otherwise it waits for them, and tells whether any has it. */
+  logOut<T>(
+    work: () => T,
+    disks: () => LogoutDisks,
+  ): { readonly result: T; readonly isStored: ((receipt: SendReceipt) => Promise<boolean>) | undefined } {
+    const { journaled } = this.#deps.copy
+    // Beforehand, because the owners of a session that has ended may be unknown.
+    const wanted = journaled.needsDatabase ? disks() : undefined
+    const { result, isJournaled } = journaled.asLogout(work)
+    if (wanted !== undefined) return { result, isStored: receipt => this.#isInDatabases(wanted, receipt) }
     return { result, isStored: isJournaled ? undefined : () => this.#isStoredAnywhere() }
   }
 
   /** Whether the holder of a shared folder has all writes of this member. It persists them at its own stop at the latest. */
   readonly isStoredByHolder = (): Promise<boolean> => this.#isConfirmedBy(this.#deps.copy.awaited.present.own, true)
 
+  async #confirms(write: Dot, kind: unknown): Promise<boolean> {
+    const { copy } = this.#deps
+    if (kind === LOGOUT) return await this.#storeLogout(write)
+    return copy.hasAllUpTo(write) && (kind === true ? copy.folder.isHolder : await this.#stored())
+  }
+
+  async #stored(): Promise<boolean> {
+    return (await this.#deps.persistence?.stored()) === true
+  }
+
+  /** Tries again while the logout is on its way, or the previous process still has the lock. */
+  async #storeLogout(write: Dot): Promise<boolean> {
+    const { clock, copy, hasDiskProblem } = this.#deps
+    for (const endMs = clock.monotonic() + FIRST_DISK_MS; clock.monotonic() < endMs; await sleep(clock, AGAIN_MS)) {
+      if (copy.hasAllUpTo(write) && (await this.#stored())) return true
+      if (hasDiskProblem()) break
+    }
+    return false
+  }
+
+  /** Also true if no owner with a disk responds, because a logout does not fail for a member that is unavailable. */
+  async #isInDatabases({ owners, awaitsEach }: LogoutDisks, { faulty }: SendReceipt): Promise<boolean> {
+    const { clock, copy, persistence, isSilent } = this.#deps
+    const { written } = copy
+    const isOwner = (name: string): boolean => owners?.includes(name) !== false
+    const hasFailed = (id: MemberId): boolean =>
+      isSilent(id) || faulty.some(({ member, reason }) => member.id === id && reason !== 'deferred')
+    const ask = async (id: MemberId): Promise<boolean | undefined> => {
+      const request = this.#rpc.request([written.origin, written.seq, LOGOUT], { to: [id], timeoutMs: FIRST_DISK_MS })
+      // It rejects if this member has left.
+      const reply = (await request.catch(() => undefined))?.replies[0]
+      return reply && reply.error === undefined
+    }
+    const stores = copy.awaited.withOwnDisk
+      .filter(({ id, name }) => isOwner(name) && !hasFailed(id))
+      .map(({ id }) => ask(id))
+    if (persistence !== undefined && isOwner(copy.name))
+      stores.push(inTime(clock, this.#storeLogout(written), FIRST_DISK_MS).then(isStored => isStored === true))
+    const all = Promise.all(stores)
+    if (awaitsEach) await inTime(clock, all, CONFIRM_MS)
+    const isAny = all.then(results => results.includes(true) || !results.includes(false))
+    return await Promise.race([isAny, ...stores.map(async store => (await store) === true || (await isAny))])
+  }
+
   async #isStoredAnywhere(): Promise<boolean> {
-    if (await this.#deps.persistence.stored()) return true
+    if (await this.#stored()) return true
     const { own, others } = this.#deps.copy.awaited.present
     return await this.#isConfirmedBy([...own, ...others], false)
   }
@@ -60,7 +126,7 @@ export class StoredWrites {
   }
 
   readonly receipt: StoredReceipt = async (applied, copies, timeoutMs) => {
-    const { clock, persistence, copy } = this.#deps
+    const { clock, copy } = this.#deps
     const limit = new TimeLimit(clock, timeoutMs)
     const { origin, seq } = copy.written
     const confirmed = new Set<MemberId>()
@@ -79,9 +145,7 @@ export class StoredWrites {
     const { own, others } = copy.awaited.present
     const wanted = own.length > 0 ? Math.min(applied.wanted, others.length) : applied.wanted
     const isStoredHere =
-      own.length > 0
-        ? until(async () => (await persistence.stored()) || (await ask(own, 'first')) > 0)
-        : persistence.stored()
+      own.length > 0 ? until(async () => (await this.#stored()) || (await ask(own, 'first')) > 0) : this.#stored()
     let stored = 0
     if (applied.outcome === 'met' && wanted > 0) {
       await until(async () => {

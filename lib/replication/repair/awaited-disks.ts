@@ -43,6 +43,13 @@ export class AwaitedDisks {
     return ids
   }
 
+  /** The present members that have their copy, and a database without journals. */
+  get withOwnDisk(): Peer[] {
+    return this.#peers
+      .ready()
+      .filter(({ isInMemory, folder, lacksFolder }) => !isInMemory && folder === null && !lacksFolder)
+  }
+
   /** Whether this process has met another server, which may go on without it. */
   get hasMetOthers(): boolean {
     return !this.#others().every(isPredecessor)

@@ -2,6 +2,7 @@ import { ProtocolError, SessionUnavailableError } from '../../base/errors.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Merger } from '../copy/merger.js'
 import { decodeMessage } from '../messages/message-codec.js'
+import { OnDisk } from '../messages/messages.js'
 import type { Delta } from '../model/delta.js'
 import { compareStamps } from '../model/stamp.js'
 
@@ -21,6 +22,11 @@ export class JournaledDeltas {
   constructor(copy: LocalCopy, merger: Merger) {
     this.#copy = copy
     this.#merger = merger
+  }
+
+  /** Whether this member has no journal, and a database of the group may have the records. A logout must then wait for the databases. */
+  get needsDatabase(): boolean {
+    return this.#copy.journal === undefined && this.#copy.onDisk === OnDisk.any
   }
 
   /** Runs a logout, whose deltas may use the room that is reserved for logouts. Without a journal, it counts as journaled. */

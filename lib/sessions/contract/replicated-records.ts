@@ -52,8 +52,7 @@ export class ReplicatedRecords {
   /** Waits until a write is on disk. Undefined without a disk. */
   readonly stored: StoredReceipt | undefined
   readonly isStoredByHolder: StoredWrites['isStoredByHolder'] | undefined
-  /** Undefined without a disk. */
-  readonly storedWrites: StoredWrites | undefined
+  readonly storedWrites: StoredWrites
   readonly #listeners = new ChangeListeners()
 
   constructor(deps: ReplicatedRecordsDeps) {
@@ -74,10 +73,17 @@ export class ReplicatedRecords {
     this.scope = new ReplicaScope(environment, replication, { onChange: this.emit })
     const { replica } = this.scope
     const openRpc = (handler: RpcHandler): RpcChannel => channel.rpc(STORED_TOPIC, handler)
-    const writes = { clock, copy: replica.kept, members: () => channel.members, openRpc }
-    const storedWrites = persistence && new StoredWrites({ ...writes, persistence })
-    this.stored = storedWrites?.receipt
-    this.isStoredByHolder = storedWrites?.isStoredByHolder
+    const storedWrites = new StoredWrites({
+      clock,
+      persistence,
+      openRpc,
+      copy: replica.kept,
+      members: () => channel.members,
+      isSilent: id => channel.group.silent.has(id),
+      hasDiskProblem: () => storage === undefined || storage.problem !== undefined,
+    })
+    this.stored = persistence && storedWrites.receipt
+    this.isStoredByHolder = persistence && storedWrites.isStoredByHolder
     this.storedWrites = storedWrites
     this.store = new CompositeStore(replica, signOnOf)
   }

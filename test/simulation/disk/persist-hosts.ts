@@ -1,6 +1,6 @@
-import { type Cluster, createCluster } from '../../../lib/index.js'
+import { type Cluster, type ClusterOptions, createCluster } from '../../../lib/index.js'
 import { ignorable } from '../../../lib/sessions/session/temporary.js'
-import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { type Launch, SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimFolder } from './sim-folder.js'
 
 /** Processes with `persist` and random member names. `a1` and `a2` share the folder `a`. `x1` is a client, and `m1` has no disk. */
@@ -15,14 +15,19 @@ export class PersistHosts {
       seed,
       launch: async launch => {
         const { name, runtime } = launch
-        const storage = this.folder(name[0]).storageOf(launch, text => this.warnings.push(`${name}: ${text}`))
         const cluster = name.startsWith('x')
           ? await createCluster({ runtime, mode: 'client' })
-          : await createCluster({ runtime, sessions: name.startsWith('m') ? {} : { storage } })
+          : await createCluster({ runtime, ...this.optionsOf(launch) })
         await open?.(cluster, name)
         return cluster
       },
     })
+  }
+
+  protected optionsOf(launch: Launch): ClusterOptions {
+    const { name } = launch
+    const storage = this.folder(name[0]).storageOf(launch, text => this.warnings.push(`${name}: ${text}`))
+    return { sessions: name.startsWith('m') ? {} : { storage } }
   }
 
   folder(id = 'a'): SimFolder {

@@ -6,7 +6,7 @@ export interface DiskStorageOptions {
   readonly path: string
   /**
    * Changes are written after this many milliseconds at the latest, 10 to 60,000. If all members are killed at the same moment,
-   * the changes of this time can be lost. Default: 100.
+   * the changes of this time can be lost. Logouts are written at once. Default: 100.
    */
   readonly syncMs?: number
   /**
