@@ -10,19 +10,29 @@ import { IncomingImage } from './incoming-image.js'
 
 /** A whole record marks two dots of one origin at most: its creation, and the last change. */
 const RECORD_DOTS = 2
-/** Limits for the messages that wait. Each dot can take a range of the seen-set, and the message that ends the wait must fit too. */
-const HELD_MAX = { dots: LIVE_RANGES_MAX - RECORD_DOTS, bytes: 32 * 2 ** 20 }
+/** So many dots are sure to fit into the seen-set without the image, although each can take a range of its own. */
+const FITTING_DOTS_MAX = LIVE_RANGES_MAX - RECORD_DOTS
+/** Limits for the messages that wait. */
+const HELD_MAX = { messages: 50_000, bytes: 32 * 2 ** 20 }
 /** Each image begins anew, while the other way continues where it was interrupted. */
 const INTERRUPTIONS_MAX = 4
 
 type Replay = (message: ReplicationMessage, from: MemberId, encoded: readonly Uint8Array[], ageMs: number) => void
+
+interface Held {
+  readonly bytes: Buffer
+  readonly from: MemberId
+  readonly atMs: number
+  /** Whether the seen-set is sure to have room for it. */
+  readonly fits: boolean
+}
 
 /** Keeps the copy of a new member empty while an image can still come, because an image replaces all tables. */
 export class ImageWait {
   readonly #copy: LocalCopy
   readonly #image: CopyImage
   readonly #replay: Replay
-  readonly #held: { readonly bytes: Buffer; readonly from: MemberId; readonly atMs: number }[] = []
+  readonly #held: Held[] = []
   #heldDots = 0
   #heldBytes = 0
   #interruptions = 0
@@ -38,6 +48,11 @@ export class ImageWait {
 
   get layout(): string {
     return this.#image.layout
+  }
+
+  /** Whether the messages that were held so far will all be merged, even if the image never comes. */
+  get hasRoom(): boolean {
+    return this.#heldDots <= FITTING_DOTS_MAX
   }
 
   /** Why this member takes no image, if so. The wait ends as soon as there is a reason. */
@@ -60,16 +75,17 @@ export class ImageWait {
   hold(message: ReplicationMessage, from: MemberId, encoded: readonly Uint8Array[] | undefined): boolean {
     if (this.check() !== undefined || (keyOf(message) === undefined && message.kind !== 'touches')) return false
     const bytes = Buffer.concat(encoded ?? encodePieces(message))
-    this.#held.push({ bytes, from, atMs: this.#copy.idleClock.now() })
     this.#heldDots += message.kind === 'record' ? RECORD_DOTS : 1
+    this.#held.push({ bytes, from, atMs: this.#copy.idleClock.now(), fits: this.hasRoom })
     this.#heldBytes += bytes.length
-    if (this.#heldDots > HELD_MAX.dots || this.#heldBytes > HELD_MAX.bytes) this.end('writes')
+    if (this.#held.length > HELD_MAX.messages || this.#heldBytes > HELD_MAX.bytes) this.end('writes')
     return true
   }
 
-  /** For tests: whether a delta waits here. */
+  /** For tests: whether a delta waits here, and is sure to be merged. */
   holds({ origin, seq }: Dot): boolean {
-    return this.#held.some(({ bytes }) => {
+    return this.#held.some(({ bytes, fits }) => {
+      if (!fits) return false
       const message = decodeMessage(bytes)
       return message.kind === 'delta' && message.delta.stamp.origin === origin && message.delta.stamp.seq === seq
     })

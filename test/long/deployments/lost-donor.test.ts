@@ -98,20 +98,23 @@ for (const end of sampleOf(ENDS)) {
   })
 }
 
-for (const end of sampleOf(ENDS, 1)) {
-  test(`if the donor ${end} after a rush of logins during its image, the confirmed ones are kept`, async t => {
-    const join = new Join()
-    const ids = await join.fill(8_000, 8_000)
-    await join.start('new')
-    for (let count = 0; count < 20_000; count++) {
-      if (count % 200 === 0) await join.sim.run(20)
-      join.logIn(ids[count % ids.length]!)
-    }
-    await join.sim.run(500)
-    const has = await join.loseDonor(end)
-    t.false(join.hasCopied)
-    t.true(join.confirmedLogins.length > 8_000, `${join.confirmedLogins.length} logins are confirmed`)
-    t.is(join.confirmedLogins.filter(id => !has(id)).length, 0)
-    await leave(join.sim)
-  })
+// A login is two writes here. With 30,000, the member gives up the image before it loses the donor.
+for (const logins of [20_000, 30_000]) {
+  for (const end of sampleOf(ENDS, 1)) {
+    test(`if the donor ${end} after ${logins} logins during its image, the confirmed ones are kept`, async t => {
+      const join = new Join()
+      const ids = await join.fill(8_000, 8_000)
+      await join.start('new')
+      for (let count = 0; count < logins; count++) {
+        if (count % 200 === 0) await join.sim.run(20)
+        join.logIn(ids[count % ids.length]!)
+      }
+      await join.sim.run(500)
+      const has = await join.loseDonor(end)
+      t.false(join.hasCopied)
+      t.true(join.confirmedLogins.length > 4_000, `${join.confirmedLogins.length} logins are confirmed`)
+      t.is(join.confirmedLogins.filter(id => !has(id)).length, 0)
+      await leave(join.sim)
+    })
+  }
 }

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { OBSTACLES } from '../../../lib/replication/image/image-format.js'
-import { ImageGroup } from '../../unit/replication/image/image-group.js'
+import { contentOf, ImageGroup } from '../../unit/replication/image/image-group.js'
 
 test('a donor with too many tombstones for a short turn sends records', t => {
   const group = new ImageGroup(1, { tombstonesMax: 200_000 })
@@ -29,4 +29,36 @@ test('a donor packs its written records in short steps before the snapshot', t =
   group.network.filter = ({ kind }) => kind !== 'imagePiece' || unpacked.push(group.donor.replica.stats().unpacked) > 0
   t.deepEqual(group.add({ chunkBytes: 49_152 }).ways, ['image'])
   t.deepEqual([...new Set(unpacked)], [5_000, 4_000, 3_000, 2_000, 1_000, 0])
+})
+
+for (const [writes, way] of [
+  [50_000, 'image'],
+  [50_001, OBSTACLES.writes],
+] as const) {
+  test(`the way of a copy during which ${writes} writes arrive`, t => {
+    const group = new ImageGroup()
+    const { donor, network, keys } = group
+    const resume = group.stopAt(1_000)
+    const member = group.add()
+    for (let count = 0; count < writes; count++)
+      donor.replica.write(keys[count % keys.length]!, new Map([['visits', Buffer.from(String(count))]]))
+    network.flush()
+    resume()
+    t.deepEqual([member.ways, contentOf(member)], [[way], contentOf(donor)])
+  })
+}
+
+test('a member that waits for an image confirms new records only among the first 8,190 writes', t => {
+  const group = new ImageGroup()
+  const { donor, network } = group
+  const resume = group.stopAt(1_000)
+  const member = group.add()
+  network.filter = () => false
+  const outcomes = Array.from({ length: 8_200 }, () => {
+    group.create('ann')
+    return member.replica.receive(network.sent.at(-1)!, donor.replica.id)
+  })
+  t.deepEqual([outcomes.indexOf('deferred'), outcomes.lastIndexOf('applied')], [8_190, 8_189])
+  resume()
+  t.deepEqual([member.ways, contentOf(member)], [['image'], contentOf(donor)])
 })

@@ -26,7 +26,8 @@ export const SMALL_LIMITS: Readonly<Record<string, SmallValues>> = {
   'replication/copy/local-copy': { JOINING_RANGES_MAX: [6, 12], TRANSFERRED_RANGES_MAX: [], LIVE_RANGES_MAX: [] },
   'replication/copy/repeated-removals': { PER_TICK_MAX: [1, 3] },
   'replication/image/image-wait': {
-    'HELD_MAX.dots': [2, 20],
+    FITTING_DOTS_MAX: [2, 20],
+    'HELD_MAX.messages': [4, 40],
     'HELD_MAX.bytes': [1_000],
     INTERRUPTIONS_MAX: [1, 2],
   },
