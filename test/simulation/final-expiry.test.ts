@@ -1,4 +1,7 @@
 import test from 'ava'
+import { type Cluster, createCluster } from '../../lib/index.js'
+import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import { SEED } from '../helpers/seed.js'
 import { PersistHosts } from './disk/persist-hosts.js'
 
 const TIMEOUT_MS = 20_000
@@ -153,3 +156,27 @@ test('a suspension that a member learns of late is no idle time for the sessions
   t.truthy(find('b1', later))
   t.deepEqual(await servers([earlier]), [])
 })
+
+// The jump is shorter than the suspension, or longer.
+for (const jumpMs of [5_000, 3_600_000]) {
+  test(`a suspension is idle time although the wall clock was set forward by ${jumpMs} ms before`, async t => {
+    const sim: SimCluster<Cluster> = new SimCluster({
+      seed: SEED,
+      // The uptime includes the suspension, so the group's time steps as soon as it is read.
+      launch: ({ name, runtime }) =>
+        createCluster({ name, runtime: { ...runtime, clock: { ...runtime.clock, uptime: () => sim.sim.now } } }),
+    })
+    const [{ sessions, replication }] = (await sim.started('a')) as [Cluster]
+    sim.jumpWallClock('a', jumpMs)
+    await sim.run(40_000)
+    const { id, key } = sessions.create({ maxInactiveInterval: TIMEOUT_MS / 1_000 })
+    await sim.run(1_500)
+    sim.suspend('a')
+    await sim.run(2 * TIMEOUT_MS)
+    sim.wake('a')
+    // This reads the idle clock before the member has noticed the stall.
+    replication.replica.idleMs(key!)
+    await sim.run(2_000)
+    t.is(sessions.find(id)?.id, undefined)
+  })
+}

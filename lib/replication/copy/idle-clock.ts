@@ -1,17 +1,18 @@
 import { MAX_AHEAD_MS } from '../model/hybrid-clock.js'
 
-/** If the group's time gains less than this on the monotonic clock, that is no suspension. */
+/** If the wall clock or the group's time gains less than this on the monotonic clock, that is no suspension. */
 const STEP_MIN_MS = 1_000
 
 interface Clocks {
   monotonic(): number
   readonly recent?: () => number
+  readonly wall?: () => number
   clusterTime(): number
 }
 
 /**
  * The clock by which records are idle. It runs on while the process stalls or the machine is suspended, as the clocks of the other
- * members do. It ignores the wall clock, so that setting that one ends no session.
+ * members do. A jump of the wall clock alone does not move it, so that setting that one ends no session.
  */
 export class IdleClock {
   readonly #clocks: Clocks
@@ -21,7 +22,8 @@ export class IdleClock {
   #unconfirmedMs = 0
   /** When it last did so, by this clock. */
   #jumpedAtMs = 0
-  /** How far the group's time was ahead of the monotonic clock when it was last read. */
+  /** How far the wall clock and the group's time were ahead of the monotonic clock in the last tick. */
+  #wallAheadMs = Infinity
   #clusterAheadMs = Infinity
 
   /** `onStep`: a suspension is confirmed late, so all times after `afterMs` that were read from this clock are `stepMs` too early. */
@@ -41,15 +43,16 @@ export class IdleClock {
     return recentMs === undefined ? this.now() : recentMs + this.#suspendedMs
   }
 
-  /** Call it with the part of a stall that only the wall clock shows. */
-  jumped(ms: number): void {
-    if (ms <= 0) return
-    this.#unconfirmedMs += ms
-    this.#jumpedAtMs = this.#clocks.monotonic() + this.#suspendedMs
-  }
-
+  /** Call it in every tick and after a stall. It reads both clocks together, so that it dates a suspension to its own jump. */
   tick(): void {
-    const aheadMs = this.#clocks.clusterTime() - this.#clocks.monotonic()
+    const nowMs = this.#clocks.monotonic()
+    const wallAheadMs = (this.#clocks.wall?.() ?? nowMs) - nowMs
+    if (wallAheadMs - this.#wallAheadMs >= STEP_MIN_MS) {
+      this.#unconfirmedMs += wallAheadMs - this.#wallAheadMs
+      this.#jumpedAtMs = nowMs + this.#suspendedMs
+    }
+    this.#wallAheadMs = wallAheadMs
+    const aheadMs = this.#clocks.clusterTime() - nowMs
     const stepMs = Math.min(aheadMs - this.#clusterAheadMs, this.#unconfirmedMs)
     this.#clusterAheadMs = aheadMs
     if (stepMs < STEP_MIN_MS) return
