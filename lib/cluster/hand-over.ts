@@ -119,22 +119,28 @@ export class MemberHandOver {
     const { clock, supervisor } = this.#deps.runtime
     const appearMs = supervisor === undefined ? 0 : Math.min(APPEAR_MS, timeToKillMs(supervisor) ?? Infinity)
     const appearByMs = clock.monotonic() + appearMs
+    let handed: HandOverReport | undefined
     for (;;) {
       const tried = new Set(this.#staying.filter(this.#isReady))
       const successors = (): MemberId[] => this.#staying.filter(id => !tried.has(id))
       const isExpected = (): boolean =>
         !this.#signal.aborted && (successors().length > 0 || clock.monotonic() < appearByMs)
-      const reports = await this.#attempt(limit.leftMs)
+      const reports = await this.#attempt(limit.leftMs, handed)
       const wouldLose =
         this.#lostIn(reports) > 0 ||
         reports.slice(1).some(({ undelivered }) => undelivered > 0) ||
         successors().some(id => this.#missingFor(id).length > 0)
       if (!wouldLose || limit.leftMs === 0 || !isExpected()) return reports
       await pollUntil(clock, () => successors().some(this.#isReady) || !isExpected(), limit.leftMs)
+      // If that wait has timed out, no time is left to hear digests. The latest writes of others would count as last copies.
+      const areHeld = tried.size > 0 && !this.#missing.some(({ part }) => part === SESSIONS)
+      const isUnchanged = tried.symmetricDifference(new Set(this.#staying.filter(this.#isReady))).size === 0
+      handed = areHeld && isUnchanged && isExpected() ? reports[0] : undefined
     }
   }
 
-  async #attempt(timeoutMs: number): Promise<Reports> {
+  /** With the report `handed`, the sessions are not handed over again. */
+  async #attempt(timeoutMs: number, handed?: HandOverReport): Promise<Reports> {
     const { channel, layer, shared, endsSessions, isLeaving } = this.#deps
     const parts = shared.replicated.map(({ stored }) => stored)
     for (const { name, shared } of parts)
@@ -144,7 +150,7 @@ export class MemberHandOver {
     // The first message of a successor's map can be slower than the news that it is ready.
     for (const { id } of this.#hasSuccessor ? servers : []) for (const part of parts) part.shared.peers.doubt(id)
     const [sessions, ...maps] = await Promise.all([
-      layer.backend.handOver(timeoutMs, this.#signal),
+      handed ?? layer.backend.handOver(timeoutMs, this.#signal),
       ...parts.map(part => part.handOver(timeoutMs, this.#signal)),
     ])
     const isOnDisk = this.#isOnDisk

@@ -97,13 +97,47 @@ test('a map and counters wait for a new member that copies the sessions before i
   t.deepEqual([prices.get('tea'), hits.get('ann', DAY).count], [3, 2])
 })
 
-test('a map that the other servers do not open prolongs no drain while a further one starts', async t => {
+/** `old1` has a map of its own, so its drain waits for `new`, which takes longer than that to copy the sessions. */
+async function withOwnMap(): Promise<SmallContainers> {
   const group = await new SmallContainers('delta', SEED).begin(named('old', 2))
   group.sim.node('old1').map('only-here').set('key', 1)
   group.sim.start('new')
+  return group
+}
+
+test('a map that the other servers do not open prolongs no drain while a further one starts', async t => {
+  const group = await withOwnMap()
   await group.stopAll(['old1'], { graceMs: 1_000 })
   t.deepEqual(linesOf(group, 'LONG_DRAIN'), [])
 })
+
+test('the latest writes of a member that stays are no last copies when the wait for a starting member ends', async t => {
+  const group = await withOwnMap()
+  const { sessions } = group.sim.node('old2')
+  const write = (): void => {
+    sessions.create()
+    group.sim.sim.schedule(20, 'visitor', '', write)
+  }
+  write()
+  const reports = await group.stopAll(['old1'], { graceMs: 1_000 })
+  t.deepEqual([secondsOf(reports), linesOf(group, 'LONG_DRAIN')], [5, []])
+})
+
+for (const [title, length, incident] of [
+  ['the member that has its sessions is killed', 2, ({ sim }) => sim.crash('old2')],
+  ['the last member creates a session', 1, ({ sim }) => sim.node('old1').sessions.create()],
+] satisfies [string, number, (group: SmallContainers) => unknown][]) {
+  test(`a drain reports a loss if ${title} during its wait for a successor`, async t => {
+    const group = new SmallContainers(length === 1 ? 'map' : 'delta', SEED)
+    group.runtime = { supervisor: {} }
+    await group.begin(named('old', length))
+    group.sim.node('old1').map('only-here').set('key', 1)
+    await group.sim.run(5_000)
+    group.sim.sim.schedule(1_000, 'incident', '', () => incident(group))
+    await group.stopAll(['old1'], { ...NOW, handOverTimeoutMs: 2_500 })
+    t.is(linesOf(group, 'DATA_LOST').length, 1)
+  })
+}
 
 test('writes to a map do not prolong a drain, although the members that stay keep repairing their copies', async t => {
   const sim = await start(SEED)
