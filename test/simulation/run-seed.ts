@@ -116,7 +116,7 @@ class SeedRun {
       monotonicReads(),
       expiryInUse(pace),
       expiryHappens(),
-      expiryIsFinal(pace, () => this.#knowsTime),
+      expiryIsFinal(pace, this.#names.length, () => this.#knowsTime),
       membership(),
       bounded(replica),
     ]
