@@ -5,6 +5,7 @@ import { Browser } from '../../conformance/adapter-suite.js'
 import { call } from '../../conformance/drop-in.js'
 import { type Mount, mounts } from '../../conformance/mounts.js'
 import { EMBEDDED, type SimulatedGroup } from '../../conformance/set-ups.js'
+import { BROWSER } from '../../helpers/http-client.js'
 
 const BACKUP = EMBEDDED.find(({ name }) => name === 'backup')!
 /** Less than the longest wait of a write. */
@@ -52,9 +53,10 @@ for (const backupCopies of [0, 1]) {
 }
 
 for (const mount of mounts) {
-  test(`${mount.name}: a logout waits for the extra owner of a moving partition, and another write does not`, async t => {
+  test(`${mount.name}: a logout waits for the extra owner of a moving partition, and a browser's write does not`, async t => {
     const group = await BACKUP.start(t)
     const { slow, id, client } = await clientOfSlowOwner(t, group, mount)
+    client.headers = BROWSER
     const beganMs = group.nowMs()
     t.true((await group.settled(client.get('/?cart=2').then(() => group.nowMs() - beganMs))) < LAG_MS)
     t.truthy(slow.sessions.find(id))
@@ -62,10 +64,12 @@ for (const mount of mounts) {
     t.is(slow.sessions.find(id), undefined)
   })
 
-  test(`${mount.name}: with two backups, the write of a client that is no browser waits for a new owner`, async t => {
-    const group = await BACKUP.start(t, { sessions: { backupCopies: 2 } })
-    const { slow, id, client } = await clientOfSlowOwner(t, group, mount, 4)
-    await group.settled(client.get('/?cart=2'))
-    t.is(slow.sessions.find(id)?.get('cart'), 2)
-  })
+  for (const backupCopies of [1, 2]) {
+    test(`${mount.name}: with ${backupCopies} backups, the write of a client that is no browser waits for the extra owner`, async t => {
+      const group = await BACKUP.start(t, { sessions: { backupCopies } })
+      const { slow, id, client } = await clientOfSlowOwner(t, group, mount, backupCopies + 2)
+      await group.settled(client.get('/?cart=2'))
+      t.is(slow.sessions.find(id)?.get('cart'), 2)
+    })
+  }
 }
