@@ -14,26 +14,33 @@ const QUIET_ROUNDS = 2
 /**
  * The option `membership.awaitOwnAddress`: waits until DNS lists this host, which proves that the answer is new, or until a listed
  * peer accepts a connection. It comes before the start, so that every timeout of a start begins afterwards.
+ *
+ * Returns the peers that it has found, because the next lookup may get an older answer from another cache.
  */
 export async function awaitOwnAddress(
   { clock, network }: Pick<Runtime, 'clock' | 'network'>,
   { name, membership, receiver: { address, announce = 'auto' }, isClient }: ChannelOptions,
   hasEnded: () => boolean,
-): Promise<void> {
+): Promise<readonly Endpoint[]> {
   const names = [membership.dns ?? []].flat()
-  if (names.length === 0 || isClient === true) return
+  if (names.length === 0 || isClient === true) return []
   const listening = isAddress(address) && !isWildcard(address) ? [address] : outsideAddresses(network)
   const own = [...listening, parseAddress(announce)?.host]
-  const { promise, resolve } = Promise.withResolvers<void>()
-  const isOver = promise.then(() => true)
+  const { promise, resolve } = Promise.withResolvers<readonly Endpoint[]>()
   const dial = (peers: readonly Endpoint[]): void => {
     for (const peer of peers) {
       const opened = (): void => {
         stream.end()
-        resolve()
+        resolve(peers)
       }
       const stream = network.connect(peer, ROUND_MS, { opened, data() {}, closed() {} })
     }
+  }
+  const answers = new Map<string | undefined, readonly Endpoint[]>()
+  const answered = (peers: readonly Endpoint[], asked?: string): void => {
+    answers.set(asked, peers)
+    if (peers.some(({ host }) => own.includes(host))) resolve(peers)
+    else dial(peers)
   }
   const [dns, members] = [new ListedMembers(network, [], names), new ListedMembers(network, membership.members)]
   const awaited = `${names.join(' or ')} to list its own address (${listening.join(' or ')})`
@@ -42,10 +49,13 @@ export async function awaitOwnAddress(
       const why = 'An older answer from a DNS cache may lack other members'
       warn('TRIBELINE_WAITING', `The member ${name} has not started: it waits for ${awaited}. ${why}`)
     }
-    dns.find({ found: peers => (peers.some(({ host }) => own.includes(host)) ? resolve() : dial(peers)), failed() {} })
+    dns.find({ found: answered, failed() {} })
     members.find({ found: dial, failed() {} })
-    if ((await inTime(clock, isOver, ROUND_MS)) || hasEnded()) return
+    const peers = await inTime(clock, promise, ROUND_MS)
+    if (peers !== undefined) return [...new Set([peers, ...answers.values()])].flat()
+    if (hasEnded()) return []
   }
   const remedy = 'In Kubernetes, the headless Service must select this pod, and needs publishNotReadyAddresses: true'
   warn('TRIBELINE_ALONE', `The member ${name} has waited in vain for ${awaited}, and may start alone. ${remedy}`)
+  return []
 }

@@ -33,6 +33,8 @@ export interface CoordinatorDeps {
   readonly hasSealedDatagrams?: boolean
   /** Unset: members find each other only through the membership service. */
   readonly discovery?: Discovery | undefined
+  /** See `mayHaveMovedFrom`. */
+  mayHaveMovedFrom(port: number): boolean
   /** See `probeLiveness`. */
   probe(endpoint: Endpoint, done: (isRunning: boolean) => void): void
   readonly options: MembershipOptions

@@ -19,6 +19,8 @@ interface IntroductionDeps {
   /** Collects the reasons why others have not become members. */
   readonly search: Pick<Search, 'dialled' | 'stranger'> & { readonly unjoined: Pick<Search['unjoined'], 'signed'> }
   readonly group: string
+  /** See `mayHaveMovedFrom`. */
+  mayHaveMovedFrom(port: number): boolean
   local(): Member
   /** None before the start. */
   table(): MemberTable | undefined
@@ -114,6 +116,10 @@ export class Introductions {
     const nowMs = this.#deps.clock.monotonic()
     const table = this.#deps.table()
     if (!table) return { kind: 'refused', reason: 'stopping', detail: 'not started yet' }
+    // A wrong guess is no sign of a mistake, so it leaves no trace.
+    const { listedPort, group } = hello
+    if (listedPort !== undefined && (group !== this.#deps.group || !this.#deps.mayHaveMovedFrom(listedPort)))
+      return { kind: 'refused', reason: 'group', detail: 'another group' }
     // A machine that was suspended learns here what the time is.
     this.#deps.clocks.clusterClock.reported(hello.clusterTime, hello.clockSettled, nowMs)
     // In a busy process a hello can wait for many seconds. If the caller's clock is really behind, the caller sees that in our welcome.

@@ -2,12 +2,13 @@ import type { Runtime } from '../base/runtime/runtime.js'
 import { AddressGuess, addressCandidates, chooseAddress } from './address-choice.js'
 import { watchAddress } from './address-watch.js'
 import type { ChannelOptions } from './channel-options.js'
-import { isWildcard } from './membership/address-text.js'
+import { addressText, isWildcard } from './membership/address-text.js'
 import { announcedEndpoint } from './membership/own-address.js'
 import { workerName } from './membership/worker-name.js'
 import { checkNetwork } from './network-check.js'
 import { ChannelReceiver } from './transport/channel-receiver.js'
 import { ChannelSender } from './transport/channel-sender.js'
+import { Guesses } from './transport/guesses.js'
 import { isApplicationTraffic } from './transport/traffic.js'
 import type { ReceiverHandlers, SenderHandlers } from './transport/types.js'
 import type { TransportPort } from './transport-port.js'
@@ -22,14 +23,18 @@ export function transportOf(
   const { port, maxFrameBytes, announce = 'auto' } = options.receiver
   const receiver = new ChannelReceiver(runtime, options.receiver, receiverHandlers)
   const sender = new ChannelSender(runtime, { ...options.sender, maxFrameBytes }, senderHandlers)
+  const { hello, health } = senderHandlers
+  const context = { ...runtime, maxFrameBytes, dialTimeoutMs: options.sender.timeout, hello, health }
+  const guesses = new Guesses(context, options.security !== undefined)
   let checkAddress: (() => void) | undefined
   let guess: AddressGuess | undefined
   return {
-    async listen() {
+    async listen(peers) {
       // Without multicast, nothing else notices that the network is missing.
       if (options.membership.service === 'static') await checkNetwork(runtime, options)
       const candidates = addressCandidates(runtime.network, options)
-      const chosen = candidates.length > 0 ? await chooseAddress(runtime, candidates, options.membership) : undefined
+      const membership = { ...options.membership, members: [...options.membership.members, ...peers.map(addressText)] }
+      const chosen = candidates.length > 0 ? await chooseAddress(runtime, candidates, membership) : undefined
       const listening = await receiver.start(chosen)
       const name = workerName(options.name, listening.port, port)
       const announced = announcedEndpoint(listening, announce, runtime.network, chosen)
@@ -41,6 +46,7 @@ export function transportOf(
     addressProblem: () => guess?.problem,
     dial: (endpoint, settled) => sender.dial(endpoint, 'control', settled),
     ask: (endpoint, settled) => sender.dial(endpoint, 'probe', settled),
+    guess: (endpoint, listedPort, settled) => guesses.ask(endpoint, listedPort, settled),
     add: member => sender.addMember(member),
     remove(member, reason) {
       sender.removeMember(member.id, reason === 'left' ? 'left' : 'disappeared')
@@ -75,6 +81,7 @@ export function transportOf(
     check: member => sender.ask(member.id),
     stop(members, abrupt) {
       if (abrupt) for (const { id } of members) sender.removeMember(id, 'disappeared')
+      guesses.stop()
       sender.stop()
       receiver.stop()
     },

@@ -7,14 +7,16 @@ import type { Frame } from './wire/messages.js'
 
 /** What the coordinator needs of a transport: the way out and the way in. */
 export interface TransportPort {
-  /** Starts to listen. Returns the address that others can dial, and this member's final name. */
-  listen(): Promise<Endpoint & Pick<Member, 'name'>>
+  /** Starts to listen. Returns the address that others can dial, and this member's final name. `peers`: see `awaitOwnAddress`. */
+  listen(peers: readonly Endpoint[]): Promise<Endpoint & Pick<Member, 'name'>>
   /** See `AddressGuess.problem`. */
   addressProblem(): string | undefined
   /** Dials and shakes hands; after a welcome the connection is kept as the member's control connection. */
   dial(endpoint: Endpoint, settled: (result: DialResult) => void): void
   /** Shakes hands once more, only for the members the other side knows. */
   ask(endpoint: Endpoint, settled: (result: DialResult) => void): void
+  /** Likewise at one of the ports after `listedPort`, where another group or program may listen. Neither end reports a failure. */
+  guess(endpoint: Endpoint, listedPort: number, settled: (result: DialResult) => void): void
   /** Serves the member from now on; takes over the connection a dial has made to it. */
   add(member: Member): void
   /** Closes what is open to the member and settles what is on its way as `disappeared`. */

@@ -39,6 +39,7 @@ const LOOPBACK = '127.0.0.1'
 interface Dialler {
   readonly process: SimProcess
   readonly security: StreamSecurity | undefined
+  readonly isGuess?: boolean | undefined
 }
 
 interface BoundListener extends Dialler {
@@ -178,7 +179,8 @@ export class SimNetwork {
   #streamsOf(process: SimProcess, security: StreamSecurity | undefined): Pick<Network, 'listen' | 'connect'> {
     return {
       listen: (endpoint, accept) => this.#listen({ process, accept, security, waiting: 0 }, endpoint),
-      connect: (endpoint, timeoutMs, handlers) => this.#connect({ process, security }, endpoint, timeoutMs, handlers),
+      connect: (endpoint, timeoutMs, handlers, isGuess) =>
+        this.#connect({ process, security, isGuess }, endpoint, timeoutMs, handlers),
     }
   }
 
@@ -249,7 +251,12 @@ export class SimNetwork {
       const server = new SimStream(this.#context, listener.process, to, { host: from, port: this.#nextPort(from) })
       onWay(to, from, 'syn-ack', () => {
         if (client.closed || client.peer !== undefined) return
+        if (dialler.isGuess === true && (dialler.security === undefined) !== (listener.security === undefined)) {
+          // An end that encrypts waits for the rest of the header with which a guess in clear text begins.
+          return dialler.security === undefined ? undefined : client.break('reset')
+        }
         const why = distrust(dialler.security, listener.security)
+        if (why !== undefined && dialler.isGuess === true) return client.break('untrusted')
         if (why !== undefined) {
           dialler.security?.refused({ host: to, port }, why.ofServer)
           listener.security?.refused(server.remote, why.ofClient)

@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { Runtime } from '../../lib/base/runtime/runtime.js'
 import { run } from '../../lib/cli/program.js'
 import type { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { createSimRuntime } from '../../lib/testing/sim-runtime.js'
@@ -29,9 +30,9 @@ export function startCommand(sim: SimCluster<unknown>, name: string, ...args: st
   return startCommandWith({}, sim, name, ...args)
 }
 
-/** The same with piped input, or with a terminal that shows progress. */
+/** The same with piped input, with a terminal that shows progress, or with another network. */
 export function startCommandWith(
-  given: Partial<Pick<MemoryTerminal, 'piped' | 'showProgress'>>,
+  { network, ...given }: Partial<Pick<MemoryTerminal, 'piped' | 'showProgress'> & Pick<Runtime, 'network'>>,
   sim: SimCluster<unknown>,
   name: string,
   ...args: string[]
@@ -46,7 +47,12 @@ export function startCommandWith(
     interrupt: () => stop.abort(),
     kill: () => runtime.process.kill(),
   }
-  const surroundings = { terminal, runtime, stop: stop.signal, stopNow: stop.signal }
+  const surroundings = {
+    terminal,
+    runtime: { ...runtime, ...(network && { network }) },
+    stop: stop.signal,
+    stopNow: stop.signal,
+  }
   void run([name, '--secret-file', secretFile, ...args], surroundings).then(code => (command.code = code))
   return command
 }

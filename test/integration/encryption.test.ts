@@ -8,10 +8,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
-import { freePort } from '../../examples/demo/free-port.js'
+import { freePort, freePorts } from '../../examples/demo/free-port.js'
 import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
 import type { Stream } from '../../lib/base/runtime/runtime.js'
-import type { Cluster, ClusterOptions } from '../../lib/index.js'
+import type { AloneReport, Cluster, ClusterOptions } from '../../lib/index.js'
 import { fasterRuntime } from '../helpers/faster-runtime.js'
 import { loopbackGroup, MULTICAST_PROBLEM, multicastPort, until } from '../helpers/loopback-cluster.js'
 import { testWith } from '../helpers/platform.js'
@@ -335,3 +335,40 @@ test('a member that accepts clear text tries encryption again after a TLS alert'
   await until(() => dials.length >= 3)
   t.deepEqual(dials.slice(0, 3), ['TLS', 'clear', 'TLS'])
 })
+
+const NEIGHBORS: readonly (readonly [string, ClusterOptions, ClusterOptions])[] = [
+  ['another secret', { secret: [secret, `an earlier one: ${secret}`] }, { secret: other }],
+  ['no secret', { secret, plain: 'accept' }, { secret: false }],
+  ['a secret, beside a member without one', { secret: false }, { secret }],
+  ['certificates, beside a member with a secret', { secret }, certified],
+  ['a secret, beside a member with certificates', certified, { secret }],
+  ['another authority', ofShops('shop', 'shops'), certified],
+]
+for (const [what, ours, theirs] of NEIGHBORS) {
+  test(`neither side notices a refusal on one of the next ports, where a group has ${what}`, async t => {
+    const start = loopbackGroup(t)
+    const port = await freePorts(2)
+    const neighbor = await start('b', { ...theirs, receiver: { port: port + 1 }, membership: { service: 'static' } })
+    const membership = { service: 'static', members: [`127.0.0.1:${port}`] } as const
+    const member = await start('a', { ...ours, membership, runtime: fasterRuntime(2) })
+    const [{ asked }] = (await once(member, 'alone')) as [AloneReport]
+    t.deepEqual(asked, [{ address: `127.0.0.1:${port}`, answer: 'refuses connections' }])
+    t.deepEqual([refusedBy(member), refusedBy(neighbor), neighbor.members], [{}, {}, []])
+  })
+}
+
+for (const [how, options, ofFinder] of [
+  ['a secret', { secret }, { secret }],
+  ['the second of two secrets', { secret }, { secret: [other, secret] }],
+  ['certificates', certified, certified],
+  ['no encryption', { secret: false }, { secret: false }],
+] as const) {
+  test(`a member on one of the next ports is found with ${how}`, async t => {
+    const start = loopbackGroup(t)
+    const port = await freePorts(2)
+    await start('a', { ...options, receiver: { port: port + 1 }, membership: { service: 'static' } })
+    const finder = await start('b', { ...ofFinder, membership: { service: 'static', members: [`127.0.0.1:${port}`] } })
+    await until(() => finder.members.length === 1)
+    t.deepEqual(refusedBy(finder), {})
+  })
+}

@@ -1,22 +1,35 @@
 // A DNS cache keeps "no such name", or the addresses of pods that have gone. Members that trust it start as separate groups.
 import test, { type ExecutionContext } from 'ava'
+import type { Network } from '../../lib/base/runtime/runtime.js'
 import { type Cluster, type ClusterOptions, createChannel, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import { createSimRuntime } from '../../lib/testing/sim-runtime.js'
 import { seeds } from '../helpers/seed.js'
 import { settled } from './counters.js'
 
 const MEMBERSHIP = { service: 'static', dns: 'shop:4000', awaitOwnAddress: true } as const
 
-function pods(t: ExecutionContext, options: ClusterOptions = {}, seed = 1) {
-  const dns = { listed: [] as string[] }
-  const lookup = async (): Promise<string[]> => {
-    if (dns.listed.length === 0) throw Object.assign(new Error('no such name'), { code: 'ENOTFOUND' })
-    return dns.listed.map(name => sim.host(name).address)
+function pods(
+  t: ExecutionContext,
+  options: ClusterOptions = {},
+  seed = 1,
+  first: ReturnType<Network['addresses']> = [],
+) {
+  /** `next`: the answers to the next lookups of the member `fresh`. */
+  const dns = { listed: [] as string[], next: [] as string[][] }
+  const lookup = async (asker: string): Promise<string[]> => {
+    const listed = (asker === 'fresh' ? dns.next.shift() : undefined) ?? dns.listed
+    if (listed.length === 0) throw Object.assign(new Error('no such name'), { code: 'ENOTFOUND' })
+    return listed.map(name => sim.host(name).address)
   }
   const sim: SimCluster<Cluster> = new SimCluster({
     seed,
     launch: ({ name, runtime }) => {
-      const network = { ...runtime.network, lookup }
+      const network = {
+        ...runtime.network,
+        lookup: () => lookup(name),
+        addresses: () => [...first, ...runtime.network.addresses()],
+      }
       return createCluster({ name, membership: MEMBERSHIP, ...options, runtime: { ...runtime, network } })
     },
   })
@@ -76,6 +89,48 @@ for (const how of ['dns', 'members'] as const) {
       return ms
     }
     t.true((await joinMs(true)) <= (await joinMs(false)) + 20)
+  })
+}
+
+for (const answer of [['old', 'fresh'], ['old']]) {
+  for (const stale of [[], ['fresh']]) {
+    test.serial(
+      `a member joins the peers of the answer [${answer}], although the next ones are [${stale}]`,
+      async t => {
+        const { sim, dns, startMs } = pods(t)
+        dns.listed = ['old']
+        await startMs('old')
+        const { id } = sim.node('old').sessions.create()
+        dns.next = [answer, ...Array.from({ length: 20 }, () => stale)]
+        await startMs('fresh')
+        t.truthy(sim.node('fresh').sessions.find(id))
+      },
+    )
+  }
+}
+
+test.serial('a member with two addresses takes the one that the awaited answer lists', async t => {
+  const { sim, dns, startMs } = pods(t, {}, 1, [{ address: '172.19.0.2', family: 'IPv4', internal: false }])
+  dns.next = [['fresh']]
+  await startMs('fresh')
+  t.is(sim.node('fresh').channel.local.host, '10.0.0.1')
+})
+
+for (const [title, later, withinMs] of [
+  ['a new answer lacks it', ['fresh'], 15_000],
+  ['the old answers have expired', [], 45_000],
+] as const) {
+  test.serial(`a peer of the awaited answer that rejects the member keeps it unready until ${title}`, async t => {
+    const { sim, dns, startMs } = pods(t)
+    const { network } = createSimRuntime(sim.sim, sim.network, sim.host('other'))
+    const secured = network.secured({ keys: [], acceptsPlain: false, refused() {} })
+    await secured.listen({ host: '0.0.0.0', port: 4_000 }, () => t.fail('It has accepted a connection'))
+    dns.next = [['other', 'fresh']]
+    await startMs('fresh')
+    await sim.run(5_000)
+    t.not(sim.node('fresh').startupProblem, undefined)
+    dns.listed = [...later]
+    await sim.runUntil(() => sim.node('fresh').startupProblem === undefined, { within: withinMs })
   })
 }
 

@@ -40,6 +40,8 @@ const UNSENT_BYTES = 262_144
 const ENDS_MAX = 1_024
 /** First byte of a connection that begins with TLS. A frame in clear text never begins with it. */
 const HANDSHAKE_BYTE = 0x16
+/** The server name (SNI) of a guess. The other end can read it even if the handshake fails. */
+const GUESS_NAME = 'guess.tribeline.invalid'
 
 /** Streams in TLS 1.3. Both ends prove themselves by a shared key, or by certificates. */
 export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
@@ -85,7 +87,7 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
         this.#certificates?.guard(socket)
         return accepted(socket)
       }
-      this.#security.refused(remoteOf(socket), this.#whyOf(error))
+      this.#refuse(socket, error)
       socket.destroy()
     })
     const listener = await serve(endpoint, isShared, socket => {
@@ -114,14 +116,14 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
     }
   }
 
-  connect(endpoint: Endpoint, timeoutMs: number, handlers: StreamHandlers): Stream {
-    const attemptsMax = this.#proofs * (this.#security.acceptsPlain ? 2 : 1)
-    if (attemptsMax === 1) return this.#dial(endpoint, timeoutMs, handlers)
+  connect(endpoint: Endpoint, timeoutMs: number, handlers: StreamHandlers, isGuess: boolean = false): Stream {
+    const attemptsMax = this.#proofs * (this.#security.acceptsPlain && !isGuess ? 2 : 1)
+    if (attemptsMax === 1) return this.#dial(endpoint, timeoutMs, handlers, isGuess)
     const name = nameOf(endpoint)
-    const way = (): unknown => this.#plainEnds.has(name) || this.#nextKeys.get(name)
+    const way = (): unknown => (this.#plainEnds.has(name) && !isGuess) || this.#nextKeys.get(name)
     const dial: Dial = own => {
       const tried = way()
-      return { stream: this.#dial(endpoint, timeoutMs, own), hasAlternative: () => way() !== tried }
+      return { stream: this.#dial(endpoint, timeoutMs, own, isGuess), hasAlternative: () => way() !== tried }
     }
     return new RedialledStream(dial, attemptsMax, handlers)
   }
@@ -131,21 +133,25 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
     return this.#certificates === undefined ? Math.max(1, this.#security.keys.length) : 1
   }
 
-  #dial(endpoint: Endpoint, timeoutMs: number, handlers: StreamHandlers): Stream {
+  #dial(endpoint: Endpoint, timeoutMs: number, handlers: StreamHandlers, isGuess: boolean): Stream {
     const name = nameOf(endpoint)
-    if (this.#plainEnds.has(name)) return this.#connectPlain(endpoint, timeoutMs, handlers)
+    if (this.#plainEnds.has(name) && !isGuess) return this.#connectPlain(endpoint, timeoutMs, handlers)
     const keyIndex = this.#nextKeys.get(name) ?? 0
     let state: 'dialled' | 'reached' | 'proven' = 'dialled'
     const failed = (error: NodeJS.ErrnoException): void => {
       if (state === 'dialled') return
       const isRefusal = !isBroken(error.code)
       if (state === 'reached' && isRefusal) this.#offerNext(name, keyIndex)
+      if (isGuess) return
       if (state === 'reached' && this.#security.acceptsPlain) this.#rememberPlain(name)
       else if (isRefusal && keyIndex + 1 === this.#proofs) this.#security.refused(endpoint, this.#whyOfDial(error))
     }
     const stream = new NodeStream(
       onread => {
-        const socket = connect(this.#dialOptions(endpoint, onread, keyIndex))
+        const socket = connect({
+          ...this.#dialOptions(endpoint, onread, keyIndex),
+          ...(isGuess && { servername: GUESS_NAME }),
+        })
         return socket
           .setNoDelay(true)
           .once('connect', () => (state = 'reached'))
@@ -211,9 +217,13 @@ export class EncryptedStreams implements Pick<Network, 'listen' | 'connect'> {
     return server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
       // If Node does not accept a certificate, it closes the connection first, and its address is not known any more.
       const code = socket.authorizationError ? String(socket.authorizationError) : error.code
-      if (!isBroken(code)) this.#security.refused(remoteOf(socket), this.#whyOf({ code }))
+      if (!isBroken(code)) this.#refuse(socket, { code })
       socket.destroy()
     })
+  }
+
+  #refuse(socket: TLSSocket, error: { readonly code?: string | undefined }): void {
+    if (socket.servername !== GUESS_NAME) this.#security.refused(remoteOf(socket), this.#whyOf(error))
   }
 
   #encrypt(server: Server, socket: Socket): void {

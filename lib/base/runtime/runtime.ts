@@ -177,8 +177,11 @@ export interface Network {
    * the workers of a `node:cluster` share the port and its connections.
    */
   listen(endpoint: Endpoint, accept: (stream: Stream) => StreamHandlers, isShared?: boolean): Promise<Listener>
-  /** Starts to connect. Not opened within `timeoutMs`: `closed('timeout')`. Bytes may be written before it is open. */
-  connect(endpoint: Endpoint, timeoutMs: number, handlers: StreamHandlers): Stream
+  /**
+   * Starts to connect. Not opened within `timeoutMs`: `closed('timeout')`. Bytes may be written before it is open. `isGuess`: another
+   * group may listen there, so neither end reports a refusal, and an encrypted stream never falls back to clear text.
+   */
+  connect(endpoint: Endpoint, timeoutMs: number, handlers: StreamHandlers, isGuess?: boolean): Stream
   /** Listens and connects likewise, with encrypted streams. */
   secured(security: StreamSecurity): Pick<Network, 'listen' | 'connect'>
   /** Rejects with the system's error, for instance when the multicast interface does not exist. */

@@ -6,7 +6,8 @@ export interface WrittenAddress {
   readonly port: number | undefined
 }
 
-const PORT_MAX = 65_535
+/** The highest TCP port. */
+export const PORT_MAX = 65_535
 
 /** Reads `host`, `host:port`, an IPv6 address, or `[IPv6]:port`; undefined for anything else. */
 export function parseAddress(text: unknown): WrittenAddress | undefined {

@@ -1,5 +1,5 @@
 import type { Endpoint, Network } from '../../base/runtime/runtime.js'
-import { isWildcard, parseAddress } from './address-text.js'
+import { isLoopback, isWildcard, parseAddress } from './address-text.js'
 
 /** The address of the loopback interface. */
 export const LOOPBACK = '127.0.0.1'
@@ -26,6 +26,15 @@ export function announcedEndpoint(
   // A socket on 0.0.0.0 accepts IPv4 only, one on :: both.
   const address = chosen ?? outsideAddresses(network, host === '0.0.0.0' ? 'IPv4' : undefined)[0] ?? LOOPBACK
   return { host: address, port }
+}
+
+/**
+ * What else a listed address stands for if it is on loopback, where a member does not listen by default: the same port on `ownHost`.
+ * If that is on loopback too, only a name counts, because an address then tells the members apart.
+ */
+export function onOwnHost(listed: Endpoint, isFromName: boolean, ownHost: string): Endpoint | undefined {
+  const isMeant = isLoopback(listed.host) && listed.host !== ownHost && (isFromName || !isLoopback(ownHost))
+  return isMeant ? { host: ownHost, port: listed.port } : undefined
 }
 
 /**

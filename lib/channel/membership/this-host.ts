@@ -21,8 +21,8 @@ export function onThisHost({ clock, network }: Pick<Runtime, 'clock' | 'network'
     lookup: name => network.lookup(name),
     services: name => network.services(name),
     listen: (...parameters) => network.listen(...parameters),
-    connect(endpoint, timeoutMs, handlers) {
-      if (isHere(endpoint.host)) return network.connect(endpoint, timeoutMs, handlers)
+    connect(endpoint, timeoutMs, handlers, isGuess) {
+      if (isHere(endpoint.host)) return network.connect(endpoint, timeoutMs, handlers, isGuess)
       return unreachable(clock, endpoint, handlers)
     },
     bindDatagram: (options, handlers) =>

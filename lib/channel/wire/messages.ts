@@ -38,6 +38,8 @@ export interface Hello {
   readonly clockSettled: boolean
   /** The sender has just got a long list of members, so the welcome needs none. */
   readonly hasMembers?: boolean
+  /** Set if the sender only guesses that a member has moved here from this port of its list. */
+  readonly listedPort?: number
 }
 
 /** The response to `Hello`. With it, the two members know each other. */

@@ -62,14 +62,16 @@ export const MODE_SOURCES = 'TRIBELINE_MODE or the option mode'
 /** Says why members do not find each other. `mode`: the value of `TRIBELINE_MODE` in the environment of the doctor. */
 export function diagnose(evidence: Evidence, mode?: string): Diagnosis {
   const { port, responses, multicast } = evidence
-  const self = welcomeOf(port.takenBy)
+  const self = welcomeOf(port.takenBy) ?? port.movedTo
   const isHere = (endpoint: Endpoint): boolean => isOwn(evidence, endpoint)
   const welcomes = responses.flatMap(response => welcomeOf(response) ?? [])
   const others = [
     ...new Map(welcomes.flatMap(({ member }) => (member.id === self?.member.id ? [] : [[member.id, member]]))).values(),
   ]
   const misplaced = aboutAnnounced(evidence)
-  const unexplained = responses.filter(({ endpoint }) => !isHere(endpoint) && !misplaced.has(endpointKey(endpoint)))
+  const unexplained = responses.filter(
+    ({ endpoint, movedTo }) => movedTo === undefined && !isHere(endpoint) && !misplaced.has(endpointKey(endpoint)),
+  )
   const findings = [
     ...aboutMode(mode, self, others),
     ...aboutAddress(evidence),
@@ -338,7 +340,7 @@ function credentialsFor(refusal: string): string {
 
 /** Each one responds to the doctor. So the question is whether they know each other. */
 function aboutCompany(
-  { port, names, multicast }: Evidence,
+  { names, multicast }: Evidence,
   self: Welcome | undefined,
   others: readonly Member[],
   welcomes: readonly Welcome[],
@@ -363,7 +365,7 @@ function aboutCompany(
     welcome.known.some(({ member, absent }) => member.id === id && !absent)
   // A member knows those to which it can connect. In a very large group, a welcome does not list them all.
   if (welcomes.some(one => knows(one, self.member.id) || one.known.length >= KNOWN_MAX)) return []
-  const here = `${self.member.name} (port ${port.announced.port})`
+  const here = `${self.member.name} (port ${self.member.port})`
   const reached = others.filter(({ id }) => knows(self, id))
   const problem =
     reached.length > 0

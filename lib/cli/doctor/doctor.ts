@@ -75,7 +75,7 @@ function linesOf({ findings, others }: Diagnosis, { options, port }: Evidence, t
   if (findings.length > 0) return findings.map(({ problem, change }) => `${problem}. ${change}.`)
   const names = [...others.map(({ name }) => name), ...tomcats].join(', ')
   const well = `All is well: a member of the group ${JSON.stringify(options.group)} with these options finds ${names}.`
-  if (port.takenBy !== undefined || port.listening.port === 0) return [well]
+  if ((port.takenBy ?? port.movedTo) !== undefined || port.listening.port === 0) return [well]
   // The doctor may be run before the application, so a free port is no finding.
   const check = `check its receiver.port, and that it does not have the mode standalone or client (${MODE_SOURCES})`
   return [
@@ -101,7 +101,8 @@ function triedIn({ port, names, multicast, responses }: Evidence): string[] {
   ]
 }
 
-function textOf({ result, refusal, clockAheadMs }: ProbeResponse): string {
+function textOf({ result, refusal, clockAheadMs, movedTo }: ProbeResponse): string {
+  if (movedTo !== undefined) return `nobody, but ${movedTo.member.name} is at ${addressText(movedTo.member)}`
   if (result.kind === 'welcome') return `${result.welcome.member.name}, clock ${Math.round(clockAheadMs)} ms ahead`
   if (result.kind === 'refused') return `refused: ${result.reason} (${result.detail})`
   return `failed: ${refusal ?? result.end}`

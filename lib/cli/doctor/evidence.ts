@@ -2,6 +2,7 @@ import type { Endpoint } from '../../base/runtime/runtime.js'
 import type { ChannelOptions } from '../../channel/channel-options.js'
 import type { DialResult } from '../../channel/membership/dial-book.js'
 import type { Member } from '../../channel/membership/member.js'
+import type { Welcome } from '../../channel/wire/messages.js'
 
 /** What a member, or another program, responded at one address. */
 export interface ProbeResponse {
@@ -13,6 +14,8 @@ export interface ProbeResponse {
   readonly isAccepted: boolean
   /** How far the clock there is ahead of this host's. */
   readonly clockAheadMs: number
+  /** If nothing listens at this listed address: the member that it stands for, which is on a later port or on the host's own address. */
+  readonly movedTo?: Welcome | undefined
 }
 
 /** The port on which the member of this host should listen. */
@@ -23,6 +26,8 @@ export interface PortCheck {
   readonly announced: Endpoint
   /** Unset: the port is free. */
   readonly takenBy?: ProbeResponse
+  /** If the port is free: the member of this host that has moved to a later one. */
+  readonly movedTo?: Welcome | undefined
   /** Why nobody can listen there, if the port is not the reason. */
   readonly error?: string
 }

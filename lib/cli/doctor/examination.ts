@@ -5,16 +5,17 @@ import type { Endpoint, Network, Runtime } from '../../base/runtime/runtime.js'
 import { pollUntil, sleep } from '../../base/runtime/time-limit.js'
 import { addressCandidates, chooseAddress } from '../../channel/address-choice.js'
 import type { ChannelOptions, MembershipOptions } from '../../channel/channel-options.js'
-import { addressText, isLoopback } from '../../channel/membership/address-text.js'
+import { addressText, isAddress, isLoopback, parseAddress } from '../../channel/membership/address-text.js'
 import { endpointKey } from '../../channel/membership/dial-book.js'
 import { ListedMembers } from '../../channel/membership/discovery/listed-members.js'
+import { isVacant } from '../../channel/membership/discovery/next-ports.js'
 import { MEMBER_ID_RANDOM_BYTES, type Member, memberId } from '../../channel/membership/member.js'
 import { MulticastService } from '../../channel/membership/multicast-service.js'
 import { ALLOW_MULTICAST } from '../../channel/membership/multicast-warning.js'
-import { announcedEndpoint, LOOPBACK, ownAddress } from '../../channel/membership/own-address.js'
+import { announcedEndpoint, LOOPBACK, onOwnHost, ownAddress } from '../../channel/membership/own-address.js'
 import { OTHER_KEYS } from '../../channel/security/refusals.js'
 import { SecureNetwork } from '../../channel/security/secure-network.js'
-import { type Ask, askOnce } from './asker.js'
+import { type Ask, askOnce, dialContextOf, findMoved } from './asker.js'
 import type { Evidence, MulticastCheck, NameCheck, PortCheck, ProbeResponse, Stranger } from './evidence.js'
 
 /** Several heartbeats of each member arrive in this time. */
@@ -37,7 +38,8 @@ export async function examine(runtime: Runtime, options: ChannelOptions): Promis
   const announced = announcedEndpoint(listening, options.receiver.announce ?? 'auto', network, chosen)
   const id = memberId(runtime.clock.wall(), runtime.random.bytes(MEMBER_ID_RANDOM_BYTES))
   const local: Member = { id, name: 'doctor', host: announced.host, port: announced.port || 1 }
-  const ask = askOnce(runtime, network, options, local, refusals)
+  const context = dialContextOf(runtime, network, options, local)
+  const ask = askOnce(context, refusals)
 
   const { members, dns = [], service } = options.membership
   const askOwner = async (endpoint: Endpoint): Promise<ProbeResponse> =>
@@ -64,16 +66,37 @@ export async function examine(runtime: Runtime, options: ChannelOptions): Promis
   const first = [...names.flatMap(({ endpoints }) => endpoints), ...(multicast?.members ?? [])]
   // Nobody elsewhere reaches a member that is announced on loopback, whatever their response is.
   const isUseful = ({ host: there }: Endpoint): boolean => !isLoopback(announced.host) || isLoopback(there)
-  const responses = await askAll(ask, first, isUseful)
+  const listed = listedIn(names, announced.host)
+  const askListed: Ask = async endpoint => {
+    const response = await ask(endpoint)
+    const key = endpointKey(endpoint)
+    if (!listed.has(key) || !isVacant(endpoint, response.result)) return response
+    const isListed = (other: Endpoint): boolean => listed.has(endpointKey(other))
+    const movedTo = await findMoved(context, options.security !== undefined, endpoint, listed.get(key), isListed)
+    return { ...response, movedTo }
+  }
+  const responses = await askAll(askListed, first, isUseful)
+  const isOwn = ({ endpoint }: ProbeResponse): boolean =>
+    [endpoint, listed.get(endpointKey(endpoint))].some(one => one && endpointKey(one) === endpointKey(announced))
   return {
     options,
     ownAddresses: network.addresses().map(({ address }) => address),
-    port,
+    port: port.takenBy ? port : { ...port, movedTo: responses.find(one => one.movedTo && isOwn(one))?.movedTo },
     atFirstAddress,
     names,
     multicast,
     responses,
   }
+}
+
+/** The listed addresses by their keys, and what else each stands for; see `onOwnHost`. */
+function listedIn(names: readonly NameCheck[], ownHost: string): Map<string, Endpoint | undefined> {
+  return new Map(
+    names.flatMap(({ name, endpoints }) => {
+      const isName = !isAddress(parseAddress(name)?.host ?? '')
+      return endpoints.map(one => [endpointKey(one), onOwnHost(one, isName, ownHost)] as const)
+    }),
+  )
 }
 
 /** Asks these addresses, and then those that the members there announce or know. */
@@ -88,11 +111,10 @@ async function askAll(
     const asked = [...fresh].filter(([key]) => !responses.has(key)).slice(0, ASKED_MAX - responses.size)
     const round = await Promise.all(asked.map(([, one]) => ask(one)))
     for (const response of round) responses.set(endpointKey(response.endpoint), response)
-    next = round.flatMap(({ result }) =>
-      result.kind === 'welcome'
-        ? [result.welcome.member, ...result.welcome.known.flatMap(({ member, absent }) => (absent ? [] : member))]
-        : [],
-    )
+    next = round.flatMap(({ result, movedTo }) => {
+      const welcome = result.kind === 'welcome' ? result.welcome : movedTo
+      return welcome ? [welcome.member, ...welcome.known.flatMap(({ member, absent }) => (absent ? [] : member))] : []
+    })
   }
   return [...responses.values()]
 }

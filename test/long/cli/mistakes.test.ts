@@ -54,6 +54,8 @@ const MISTAKES: Record<string, Mistake> = {
   },
   'no mistake, but two members that start together on a busy host': {
     scene: simulated(async ({ sim }) => {
+      // With this delay, the first tick of `old` falls into their handshake, so it reports that it is waiting.
+      sim.network.setQuality({ maxDelayMs: 1 })
       sim.start('old')
       sim.start('new1')
       await sim.run(50)

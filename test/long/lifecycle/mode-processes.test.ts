@@ -1,10 +1,12 @@
 import { spawn } from 'node:child_process'
 import { on, once } from 'node:events'
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import test, { type ExecutionContext } from 'ava'
+import { freePorts } from '../../../examples/demo/free-port.js'
 import { createCluster, readSecrets } from '../../../lib/index.js'
 import { blocksOf } from '../../examples/manual-blocks.js'
 import { readAfterExit, runScript } from '../../helpers/run-script.js'
@@ -70,6 +72,24 @@ for (const [env, expected] of [
     t.deepEqual(stderr.match(/(?<=\[TRIBELINE_)\w+/g) ?? [], [...expected])
   })
 }
+
+test('a script finds a moved server, and exits although a program on another of the next ports never responds', async t => {
+  const port = await freePorts(3)
+  const program = createServer(socket => socket.on('error', () => {}).resume()).listen(port + 1, '127.0.0.1')
+  t.teardown(() => program.close())
+  const reached = once(program, 'connection')
+  const server = await createCluster({ ...ALONE, name: 'web', receiver: { address: '127.0.0.1', port: port + 2 } })
+  t.teardown(() => server.leave())
+  // The timeout is longer than `runScript` waits.
+  const options = {
+    ...ALONE,
+    membership: { service: 'static', members: [`127.0.0.1:${port}`] },
+    sender: { timeout: 120_000 },
+  }
+  const script = `console.log((await createCluster(${JSON.stringify(options)})).members[0]?.name)`
+  t.deepEqual(await runScript(script, { TRIBELINE_MODE: 'client' }), { stdout: 'web\n', stderr: '' })
+  await reached
+})
 
 test('a wrong mode, a missing secret and a missing multicast interface each name the remedy', async t => {
   await t.throwsAsync(runScript(START, { TRIBELINE_MODE: 'test' }), { message: /TRIBELINE_MODE\) must be one of/ })

@@ -33,6 +33,7 @@ test('a member that was heard is heard no more once it has left', async t => {
       welcomed = settled
     },
     ask: (_endpoint, settled) => settled({ kind: 'welcome', welcome }),
+    guess() {},
     add() {},
     remove() {},
     send: (_message, to) => void sent.push(to),
@@ -69,6 +70,7 @@ test('a member that was heard is heard no more once it has left', async t => {
         alone() {},
       },
       probe() {},
+      mayHaveMovedFrom: () => true,
       transport: receiverHandlers => {
         receiver = receiverHandlers
         return transport

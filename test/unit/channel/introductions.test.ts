@@ -79,6 +79,7 @@ function bench(): Bench {
       table: () => (it.started ? table : undefined),
       running: () => it.running,
       awake: () => clock.nowMs,
+      mayHaveMovedFrom: () => true,
       viewHash: () => 'ours',
     }),
   }

@@ -36,7 +36,7 @@ export class FailedDials {
   readonly #deps: FailedDialsDeps
   readonly #entries = new LRUCache<string, Entry>(upTo(ENTRIES_MAX))
   /** The configured addresses, by the name that resolved to them. */
-  readonly #listed = new Map<string | undefined, readonly string[]>()
+  readonly #listed = new Map<string | undefined, ReadonlySet<string>>()
   /** Where members have answered, which need not be the address that they announce. */
   readonly #answeredAt = new LRUCache<MemberId, string>(upTo(ENTRIES_MAX))
   #checking = 0
@@ -46,7 +46,12 @@ export class FailedDials {
   }
 
   listed(name: string | undefined, endpoints: readonly Endpoint[]): void {
-    this.#listed.set(name, endpoints.map(addressText))
+    this.#listed.set(name, new Set(endpoints.map(addressText)))
+  }
+
+  isListed(endpoint: Endpoint): boolean {
+    const address = addressText(endpoint)
+    return this.#listed.values().some(addresses => addresses.has(address))
   }
 
   /** Those of these members to which a configured address leads. */
@@ -90,7 +95,7 @@ export class FailedDials {
   }
 
   #addresses(): Set<string | undefined> {
-    return new Set([...this.#listed.values()].flat())
+    return new Set([...this.#listed.values()].flatMap(addresses => [...addresses]))
   }
 
   #check(entry: Entry): void {

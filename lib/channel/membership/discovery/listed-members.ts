@@ -72,6 +72,19 @@ export class ListedMembers implements Discovery {
   }
 }
 
+/**
+ * Whether a member belongs to those who list `port`. One that has its own port and lists only others is of a separate deployment,
+ * even if that has the same group and secret.
+ */
+export function mayHaveMovedFrom(
+  port: number,
+  ownPort: number,
+  { members, dns = [] }: { readonly members: readonly string[]; readonly dns?: string | readonly string[] },
+): boolean {
+  const listed = [members, dns].flat().flatMap(text => parseAddress(text)?.port ?? [])
+  return port === ownPort || listed.length === 0 || listed.includes(port)
+}
+
 function nameText({ host, port }: Name): string {
   return port === undefined ? host : `${host}:${port}`
 }

@@ -6,13 +6,15 @@ import { addressText } from '../address-text.js'
 import { DialBook, type DialResult, endpointKey, type HintSource, jitter } from '../dial-book.js'
 import type { Member } from '../member.js'
 import { memberTableDefaults } from '../member-table-types.js'
+import { onOwnHost } from '../own-address.js'
 import type { Discovery } from './discovery.js'
 import { FailedDials } from './failed-dials.js'
 import { type IsolationDeps, IsolationDetector } from './isolation-detector.js'
+import { isVacant, NextPorts, type NextPortsDeps } from './next-ports.js'
 import { UnansweredDials } from './unanswered-dials.js'
 import { type UnjoinedDeps, UnjoinedPeers } from './unjoined-peers.js'
 
-interface SearchDeps extends IsolationDeps, UnjoinedDeps {
+interface SearchDeps extends IsolationDeps, UnjoinedDeps, Pick<NextPortsDeps, 'guess'> {
   readonly random: Random
   /** Unset: nobody is asked. */
   readonly discovery: Discovery | undefined
@@ -35,6 +37,11 @@ const GAP_MIN_MS = 1_000
 const GAP_ALONE_MS = 2_000
 /** The limit while there are others. */
 const GAP_IN_COMPANY_MS = 30_000
+/** The peers that were found before the start count as listed for at most this long. CoreDNS caches an older answer no longer. */
+const EARLIER_MS = 30_000
+/** Their key among the listed names. No name has a space. */
+const EARLIER = 'found earlier'
+const SELF: DialResult = { kind: 'refused', reason: 'self', detail: 'the caller itself' }
 
 const debug = debugging('tribeline:membership')
 
@@ -50,6 +57,10 @@ export class Search {
   readonly #book: DialBook
   readonly #unanswered: UnansweredDials
   readonly #failed: FailedDials
+  readonly #nextPorts: NextPorts
+  /** The listed addresses on loopback, and what else each stands for; see `onOwnHost`. */
+  readonly #onOwnHost = new Map<string, Endpoint>()
+  #earlier: { readonly peers: readonly Endpoint[]; readonly untilMs: number } | undefined
   #gapMs = GAP_MIN_MS
 
   constructor(deps: SearchDeps) {
@@ -60,16 +71,34 @@ export class Search {
     this.#failed = new FailedDials({ clock: deps.clock, probe: deps.probe, redial: this.#redial })
     const { dialsMax: atOnceMax, membersMax: entriesMax, backOffMinMs, backOffMaxMs } = memberTableDefaults
     this.#book = new DialBook(deps.random, { atOnceMax, entriesMax, backOffMinMs, backOffMaxMs })
+    this.#nextPorts = new NextPorts({
+      clock: deps.clock,
+      guess: deps.guess,
+      isListed: endpoint => this.#failed.isListed(endpoint),
+      isKnown: endpoint => this.#isKnown(endpoint),
+      repeats: () => deps.local().isClient !== true,
+      met: (endpoint, welcome) => deps.running() && this.#met(endpoint, welcome),
+    })
+  }
+
+  /** Call before `start` with the result of `awaitOwnAddress`. */
+  foundEarlier(peers: readonly Endpoint[]): void {
+    if (peers.length > 0) this.#earlier = { peers, untilMs: this.#deps.clock.monotonic() + EARLIER_MS }
   }
 
   start(): void {
-    const { after, discovery } = this.#deps
+    const { after, clock, discovery, local } = this.#deps
     if (discovery === undefined) return
+    if (this.#earlier) this.#listed(EARLIER, clock.monotonic() < this.#earlier.untilMs ? this.#earlier.peers : [])
     discovery.find({
       found: (endpoints, asked) => {
         if (asked !== undefined) this.#isolation.resolved(asked)
-        this.#failed.listed(asked, endpoints)
-        this.found(endpoints)
+        // An answer that lists this member is new, so it replaces the earlier one.
+        if (this.#earlier && asked !== undefined && endpoints.some(({ host }) => host === local().host)) {
+          this.#earlier = undefined
+          this.#failed.listed(EARLIER, [])
+        }
+        this.#listed(asked, endpoints)
       },
       failed: (asked, reason) => {
         debug('%s cannot be looked up: %s', asked, reason)
@@ -94,7 +123,9 @@ export class Search {
     const { clock, discovery, members, running } = this.#deps
     if (!running()) return []
     this.#unanswered.retry(clock.monotonic(), this.#redial)
-    const addresses = new Set([...dialling, ...this.#book.pending, ...this.#unanswered.endpoints].map(addressText))
+    const addresses = new Set(
+      [dialling, this.#book.pending, this.#unanswered.endpoints, this.#nextPorts.pending].flat().map(addressText),
+    )
     for (const member of members()) addresses.delete(addressText(member))
     return [...Array.from(discovery?.unanswered ?? [], name => `the DNS for ${name}`), ...addresses]
   }
@@ -114,6 +145,7 @@ export class Search {
 
   dialled(endpoint: Endpoint, response: DialResult): void {
     this.unjoined.dialled(endpoint, response)
+    this.#nextPorts.dialled(endpoint, response)
     this.#failed.finished(endpoint, response)
     this.#unanswered.finished(endpoint, response, this.#deps.clock.monotonic())
     if (isSelf(response)) {
@@ -138,6 +170,24 @@ export class Search {
     const gapMs = Math.min(this.#gapMs, isSettled ? GAP_IN_COMPANY_MS : GAP_ALONE_MS)
     this.#gapMs = gapMs * 2
     return gapMs + jitter(random, gapMs)
+  }
+
+  #listed(name: string | undefined, listed: readonly Endpoint[]): void {
+    const { local, running } = this.#deps
+    if (!running()) return
+    const endpoints = listed.flatMap(endpoint => {
+      const own = onOwnHost(endpoint, name !== undefined, local().host)
+      if (own === undefined) return endpoint
+      this.#onOwnHost.set(endpointKey(endpoint), own)
+      return [endpoint, own]
+    })
+    this.#failed.listed(name, endpoints)
+    this.found(endpoints)
+    if (this.#failed.isListed(local())) this.#nextPorts.ledHere(local())
+  }
+
+  #isKnown({ host, port }: Endpoint): boolean {
+    return [this.#deps.local(), ...this.#deps.members()].some(member => member.host === host && member.port === port)
   }
 
   /** Members may be at these addresses. */
@@ -176,9 +226,13 @@ export class Search {
   }
 
   #learn(endpoint: Endpoint, response: DialResult): void {
-    this.#failed.finished(endpoint, response)
-    this.#unanswered.finished(endpoint, response, this.#deps.clock.monotonic())
-    this.#isolation.responded(endpoint, response)
+    this.#nextPorts.dialled(endpoint, response)
+    // Nobody is missing on loopback if the member with that port listens on the host's own address.
+    const own = this.#onOwnHost.get(endpointKey(endpoint))
+    const outcome = isVacant(endpoint, response) && own !== undefined && this.#isKnown(own) ? SELF : response
+    this.#failed.finished(endpoint, outcome)
+    this.#unanswered.finished(endpoint, outcome, this.#deps.clock.monotonic())
+    this.#isolation.responded(endpoint, outcome)
     if (response.kind === 'welcome') this.#met(endpoint, response.welcome)
     else if (isSelf(response)) this.#checkOwnAddress()
     else debug('%s was asked for members: %s', addressText(endpoint), reasonOf(response))

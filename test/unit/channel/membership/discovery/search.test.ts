@@ -45,6 +45,7 @@ class Lone {
           if (this.resolves && failed !== undefined) handlers.found([a], failed)
         },
       },
+      guess: (_endpoint, _listedPort, settled) => settled(REFUSED),
       probe: (_endpoint, done) => done(false),
       group: 'shop',
       local: () => a,
