@@ -29,13 +29,20 @@ export class Departures {
   /** Also true for the members that have said goodbye last. */
   readonly isLeaving = (id: MemberId): boolean => this.#others.has(id)
 
-  /** Announces that this member leaves. Resolves when they have responded, or the time is up. Never rejects. */
-  async announce(timeoutMs: number, signal: AbortSignal): Promise<void> {
+  /**
+   * Announces that this member leaves. Resolves with the members that have responded that they stay, when all have responded or the
+   * time is up. Never rejects.
+   */
+  async announce(timeoutMs: number, signal?: AbortSignal): Promise<MemberId[]> {
     this.#isAnnounced = true
-    const request = this.#rpc.request('leaving', { timeoutMs: Math.min(timeoutMs, RESPONSE_MS), signal })
+    const request = this.#rpc.request('leaving', {
+      timeoutMs: Math.min(timeoutMs, RESPONSE_MS),
+      ...(signal && { signal }),
+    })
     // It rejects if the drain was aborted, or this member has left.
     const { replies } = await request.catch(() => ({ replies: [] }))
     for (const { member, value } of replies) if (value === true) this.#add(member.id)
+    return replies.flatMap(({ member }) => (this.isLeaving(member.id) ? [] : member.id))
   }
 
   #add(id: MemberId): void {

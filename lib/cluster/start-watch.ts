@@ -186,9 +186,12 @@ function awaitedAtStart(
   { local, hosts }: Channel,
 ): string {
   const { replica } = replicated.scope
-  if (storage?.isReading === true) return 'its disk to be read'
+  if (storage?.isReading === true) return replicated.otherHosts.own.waitsFor ?? 'its disk to be read'
   if (replica.kept.folder.delaysStart)
-    return 'the sessions of the process that has the lock of its folder (option persist)'
+    return (
+      replicated.otherHosts.own.waitsFor ??
+      'the sessions of the process that has the lock of its folder (option persist)'
+    )
   const disks = replica.kept.awaited.pending
   if (disks.length > 0) return `${listed(disks)}, whose disk may have newer sessions (option awaitMembersMs)`
   if (replica.ready && topology.foreign !== undefined) {

@@ -1,4 +1,5 @@
 import type { Clock } from '../base/runtime/runtime.js'
+import type { OtherHosts } from './other-hosts.js'
 import type { PersistedCopy } from './repair/persisted-copy.js'
 
 /** Persists the records of one scope, so that they outlive the process. */
@@ -28,7 +29,8 @@ export interface MemberStorage {
   readonly isNewFolder?: boolean
   /** As `RecordPersistence.stored`, for all scopes. @internal */
   stored(): Promise<boolean>
-  scope(name: string): RecordPersistence
+  /** `hosts`: only for the scope that all members have. The storage asks them whether its records are outdated. */
+  scope(name: string, hosts?: OtherHosts): RecordPersistence
   /** Warns if one of these scopes has records, because this member will not open them. Never rejects. */
   reportUnused(names: readonly string[]): Promise<void>
   /**

@@ -1,7 +1,7 @@
 import type { MemberId } from '../../channel/membership/member.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Peer, Peers } from '../copy/peers.js'
-import type { KnownMember } from '../messages/messages.js'
+import { type KnownMember, Startup } from '../messages/messages.js'
 import type { SharedFolder } from './shared-folder.js'
 
 /** For how long a missing member or disk keeps an unknown record from counting as absent. */
@@ -48,6 +48,13 @@ export class AwaitedDisks {
     return this.#peers
       .ready()
       .filter(({ isInMemory, folder, lacksFolder }) => !isInMemory && folder === null && !lacksFolder)
+  }
+
+  /** The members of other hosts that are ready to serve sessions. */
+  get serving(): MemberId[] {
+    const isServing = ({ id, present, ready, startup }: Peer): boolean =>
+      present && ready && startup === Startup.ready && this.isClient?.(id) !== true
+    return this.#others().flatMap(peer => (isServing(peer) && !isPredecessor(peer) ? peer.id : []))
   }
 
   /** Whether this process has met another server, which may go on without it. */

@@ -65,6 +65,11 @@ export class SharedFolder {
     this.#update(false)
   }
 
+  /** Undefined without a shared folder, and while that cannot be read. */
+  get id(): string | undefined {
+    return this.#access?.().id
+  }
+
   has({ folder }: Peer): boolean {
     return Boolean(folder) && folder?.id === this.#copy.folder?.id
   }

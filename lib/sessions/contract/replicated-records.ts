@@ -9,6 +9,7 @@ import { HybridClock } from '../../replication/model/hybrid-clock.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from '../../replication/model/options.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
+import { OtherHosts } from '../../replication/other-hosts.js'
 import type { Outbox } from '../../replication/outbox.js'
 import type { MemberStorage } from '../../replication/record-persistence.js'
 import type { ObjectBudget } from '../../replication/records/table-memory.js'
@@ -53,11 +54,13 @@ export class ReplicatedRecords {
   readonly stored: StoredReceipt | undefined
   readonly isStoredByHolder: StoredWrites['isStoredByHolder'] | undefined
   readonly storedWrites: StoredWrites
+  readonly otherHosts: OtherHosts
   readonly #listeners = new ChangeListeners()
 
   constructor(deps: ReplicatedRecordsDeps) {
     const { clock, random, channel, replication, outbox, storage, isLeaving, onTransfer, signOnOf } = deps
-    const persistence = storage?.scope(PERSISTED_AS)
+    this.otherHosts = new OtherHosts({ clock, channel, copy: () => this.scope.replica.kept })
+    const persistence = storage?.scope(PERSISTED_AS, this.otherHosts)
     const openTopic = (listener: TopicListener): Topic => channel.topic(SESSIONS_TOPIC, listener, false)
     const environment = {
       clock,

@@ -72,27 +72,34 @@ for (const [what, command] of Object.entries(REPLACEMENTS)) {
   })
 }
 
-test("persist: maps that are too old stay private, and the manual's steps restore them", async t => {
-  const folders = [temporaryFolder(), temporaryFolder()]
-  const both = (code: string): string => `process.umask(0)
-    const [one, two] = ${JSON.stringify(folders)}.map(path => ({ path, awaitMembersMs: 0 }))
-    const a = await start(one)
-    const b = await start(two, a)
-    ${code}
-    await Promise.all([a.leave(), b.leave()])`
-  await run(both(`await a.flags.setAcked('friday', 1)`))
-  const monday = await run(both(`await a.flags.setAcked('monday', 1); console.log(a.keys(), warnings.join())`), {
-    days: 3,
-  })
-  const [, heading, page] = /^monday .* see "(.*?)" in (\S+)\./.exec(monday) ?? []
-  const steps = /```sh\n(.*?)```/s.exec(readFileSync(page!, 'utf8').split(`# ${heading}\n`)[1]!)![1]!
-  for (const folder of folders) {
-    const old = path.join(folder, 'tribeline-old-tables')
-    for (const name of ['', ...readdirSync(old, { recursive: true })])
-      t.is(statSync(path.join(old, `${name}`)).mode & 0o077, 0)
+test("persist: sessions and maps that are set aside stay private, and the manual's steps restore them", async t => {
+  const [folder, other] = [temporaryFolder(), temporaryFolder()]
+  const start = `process.umask(0)
+    const a = await start({ path: ${JSON.stringify(folder)}, awaitMembersMs: 0 })`
+  await run(`${start}
+    await start(${JSON.stringify(other)}, a)
+    await a.flags.setAcked('friday', 1)
+    const session = a.sessions.create({ id: 'ann', maxInactiveInterval: 0 })
+    await a.sessions.commit(session.set('user', 'ann'), { ack: 'stored', ackTimeoutMs: 60_000 })
+    crash()`)
+  const monday = await run(
+    `${start}
+    await a.flags.setAcked('monday', 1)
+    console.log(a.keys(), a.sessions.size, warnings.join())
+    await a.leave()`,
+    { days: 3 },
+  )
+  t.regex(monday, /^monday 0 /)
+  for (const name of ['tribeline-old-sessions', 'tribeline-old-tables/map=flags'])
+    t.is(statSync(path.join(folder, name)).mode & 0o077, 0)
+  const old = path.join(folder, 'tribeline-old-tables')
+  for (const name of ['', ...readdirSync(old, { recursive: true })])
+    t.is(statSync(path.join(old, `${name}`)).mode & 0o077, 0)
+  for (const [, heading, page] of monday.matchAll(/see "(.*?)" in (\S+\.md)/g)) {
+    const steps = /```sh\n(.*?)```/s.exec(readFileSync(page!, 'utf8').split(`# ${heading}\n`)[1]!)![1]!
     execFileSync('sh', ['-ec', steps.replace('/var/lib/shop/sessions', folder)])
   }
-  t.is(await run(both('console.log(a.keys(), b.keys())'), { days: 3 }), 'friday friday')
+  t.is(await run(`${start}; console.log(a.keys(), ...a.sessions.ids()); crash()`, { days: 3 }), 'friday ann')
 })
 
 test('persist: a process of this host that cannot read its folder does not make that of the server too old', async t => {

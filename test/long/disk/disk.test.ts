@@ -234,7 +234,7 @@ test('a file of a newer release is left alone', async t => {
   t.regex(member.told.join(), /^It has format 2, and this release knows up to 1\. /)
 })
 
-test('a file that is too old is not used, unless its server never had peers', async t => {
+test('a file that is too old is not used if a peer may have run since', async t => {
   const member = new DiskMember({ startupClearAfterMs: 60_000 })
   const { id } = (await member.start()).sessions.create({ maxInactiveInterval: 0, attributes: [['n', 1]] })
   await member.cluster.run(500)
@@ -249,8 +249,16 @@ test('a file that is too old is not used, unless its server never had peers', as
   await member.cluster.run(500)
   member.cluster.crash('a')
   await member.cluster.run(60_001)
+  t.is((await member.start()).sessions.find(id)?.get('n'), 1)
+  await member.cluster.started('c')
+  await member.cluster.run(500)
+  for (const name of ['a', 'c']) member.cluster.crash(name)
+  await member.cluster.run(60_001)
   t.is((await member.start()).sessions.find(id), undefined)
-  t.deepEqual(member.told, ['It was last written too long ago (startupClearAfterMs), so this member starts without it'])
+  t.regex(
+    member.told.join(),
+    /^Its sessions are set aside, because they are older than startupClearAfterMs, and c may have/,
+  )
 })
 
 test('a write waits for the disk only if it is asked to, and says if there is none', async t => {

@@ -1,5 +1,4 @@
 import test from 'ava'
-import { decodeHeader, encodeHeader } from '../../../lib/backends/embedded/disk/scope-header.js'
 import { encodeFields } from '../../../lib/replication/messages/entry-codec.js'
 import { PersistHosts } from './persist-hosts.js'
 
@@ -87,18 +86,18 @@ test('journals: after an earlier release has written the database, only their lo
   }
 })
 
-const LOSSES: Record<string, (content: Map<string, Buffer>) => void> = {
-  missing: content => content.clear(),
-  'too old': content =>
-    content.set(HEADER, encodeHeader({ ...decodeHeader(content.get(HEADER)!), atMs: 1, hadPeers: true })),
+const LOSSES: Record<string, (hosts: PersistHosts) => unknown> = {
+  missing: hosts => hosts.folder().database.clear(),
+  'too old': hosts => hosts.sim.run(25 * 3_600_000),
 }
 
 for (const [loss, lose] of Object.entries(LOSSES)) {
   test(`journals: a database that is ${loss} takes them with it`, async t => {
     const hosts = await started('a1', 'a2')
+    if (loss === 'too old') await hosts.started('m1')
     const ids = await confirmedWhileHolderHangs(hosts)
     hosts.killAll()
-    lose(hosts.folder().database)
+    await lose(hosts)
     for (let starts = 0; starts < 2; starts++) {
       t.is(await statesAfterStart(hosts, 'a1', ids), 'absent absent')
       t.deepEqual(journalsOf(hosts), [])

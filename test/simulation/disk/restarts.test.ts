@@ -4,7 +4,9 @@ import { CODES, StoredCodes } from './stored-codes.js'
 const OLD_CODES = 'tribeline-old-tables/map=codes'
 const HOUR_MS = 3_600_000
 
+/** A third host fails with the other two, and does not return. So it may have run since. */
 async function keysAfterWeekend(hosts: StoredCodes): Promise<string[]> {
+  await hosts.started('m1')
   await hosts.sim.run(2_000)
   hosts.killAll()
   await hosts.sim.run(60 * HOUR_MS)

@@ -14,6 +14,8 @@ export class SimFolder {
   id: string
   readonly volume: SimVolume
   readonly database: Map<string, Buffer> = new Map()
+  /** The last database whose sessions were set aside. */
+  readonly oldSessions: Map<string, Buffer> = new Map()
   /** The keys that were written to the database. */
   readonly written: string[] = []
   /** The process that has the lock. */
@@ -72,6 +74,10 @@ export class SimFolder {
       options: { ...DISK_OPTIONS, passivateAfterMs: 0 },
       folderId: () => (hasId ? this.id : undefined),
       setAside: async () => 'away',
+      openOld: async () => {
+        this.oldSessions.clear()
+        return new SimFile(this.oldSessions, clock, new SimRandom(name), false)
+      },
     }
     return { open: () => openPersistFolder(deps) }
   }

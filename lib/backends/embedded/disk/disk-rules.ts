@@ -15,8 +15,8 @@ export interface DiskStorageOptions {
    */
   readonly awaitMembersMs?: number
   /**
-   * A member starts without its file if that was last written more than this many milliseconds ago, 60,000 to 2,419,200,000.
-   * Its sessions may have ended on other members meanwhile. A server that never had peers uses a file of any age.
+   * A member starts without its file if that was last written more than this many milliseconds ago, and another host may have run
+   * since, 60,000 to 2,419,200,000. Its sessions may have ended there. Otherwise it uses a file of any age.
    * Default: 86,400,000, a day.
    */
   readonly startupClearAfterMs?: number

@@ -18,6 +18,8 @@ export const JOURNALS = 'tribeline-journals'
 export const TABLES = 'tribeline-tables'
 /** The subfolder with the maps and counters that did not belong to the database any more. */
 export const OLD_TABLES = 'tribeline-old-tables'
+/** The subfolder with a copy of the last database whose sessions were set aside. */
+export const OLD_SESSIONS = 'tribeline-old-sessions'
 /** The subfolder with the database, unless that is in `path` itself. */
 export const INNER = 'tribeline-sessions'
 const DAMAGED = 'tribeline-damaged'
@@ -43,7 +45,7 @@ export async function databaseFolder(root: string): Promise<string> {
   const names = await readdir(root)
   const own = await ownFiles(root, names)
   // The processes of a host start together, so with `persist` they must neither move a database nor race for a new one's place.
-  const ignored = own.length > 0 ? ['lost+found', IDENTITY, JOURNALS, TABLES, OLD_TABLES] : ['lost+found']
+  const ignored = own.length > 0 ? ['lost+found', IDENTITY, JOURNALS, TABLES, OLD_TABLES, OLD_SESSIONS] : ['lost+found']
   const isShared = names.some(name => !ignored.includes(name) && !own.includes(name))
   // The mode of a mount point may not be ours to change.
   if (!isShared && own.length > 0) await chmod(root, PRIVATE).catch(() => {})

@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer'
+import type { MemberId } from '../../../channel/membership/member.js'
 import { decodeFields, encodeFields, readKnown } from '../../../replication/messages/entry-codec.js'
 
 /** Before the name of a scope, the key of its header. */
@@ -18,15 +19,41 @@ export interface ScopeHeader {
   readonly hadPeers: boolean
   /** Whether its writer has kept the journals of the folder, so that they build on this file. */
   readonly hasJournals: boolean
+  /** The processes of other hosts that kept serving when its writer left. Undefined after a crash, and with earlier releases. */
+  readonly stayed?: readonly MemberId[] | undefined
+  /** The group's time when a start first waited for them. */
+  readonly waitingSinceMs?: number | undefined
+  /** The `atMs` of the header whose sessions were last set aside. */
+  readonly setAsideAtMs?: number | undefined
+}
+
+/** Whether other members may have run for longer than `startupClearAfterMs` without this file. */
+export function isOld(
+  { hadPeers, atMs }: ScopeHeader,
+  nowMs: number,
+  options: { readonly startupClearAfterMs: number },
+): boolean {
+  return hadPeers && nowMs - atMs > options.startupClearAfterMs
+}
+
+/** Whether its sessions have just been set aside. Any records that are left must not be read. */
+export function isEmptied({ copy }: ScopeHeader): boolean {
+  return decodeFields(copy).members.length === 0
 }
 
 /** A header as bytes. */
-export function encodeHeader({ atMs, copy, records, hadPeers, hasJournals }: ScopeHeader): Buffer {
+export function encodeHeader(header: ScopeHeader): Buffer {
+  const { atMs, copy, records, hadPeers, hasJournals, stayed, waitingSinceMs, setAsideAtMs } = header
   const time = Buffer.alloc(TIME_BYTES)
   time.writeDoubleLE(atMs)
   // These fields follow those of the copy. Earlier releases skip them, and write headers without them.
   const fields = records === undefined ? {} : { hasJournals, hadPeers, recordCount: records }
-  return Buffer.concat([time, copy, encodeFields(fields)])
+  const ofReturn = {
+    ...(stayed !== undefined && { stayed: stayed.join(' ') }),
+    ...(waitingSinceMs !== undefined && { waitingSinceMs: Math.floor(waitingSinceMs) }),
+    ...(setAsideAtMs !== undefined && { setAsideAtMs: Math.floor(setAsideAtMs) }),
+  }
+  return Buffer.concat([time, copy, encodeFields(fields, ofReturn)])
 }
 
 /** @throws {ProtocolError} */
@@ -40,5 +67,8 @@ export function decodeHeader(bytes: Buffer): ScopeHeader {
     records: fields.recordCount ?? undefined,
     hadPeers,
     hasJournals: fields.hasJournals,
+    stayed: fields.stayed?.split(' ').filter(Boolean),
+    waitingSinceMs: fields.waitingSinceMs ?? undefined,
+    setAsideAtMs: fields.setAsideAtMs ?? undefined,
   }
 }

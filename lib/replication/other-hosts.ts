@@ -1,0 +1,86 @@
+import type { Clock } from '../base/runtime/runtime.js'
+import type { Channel } from '../channel/channel.js'
+import type { MemberId } from '../channel/membership/member.js'
+import type { RpcChannel } from '../channel/rpc/rpc-channel.js'
+import type { CopyHistory, PersistedCopy } from './repair/persisted-copy.js'
+
+const RESPONSE_MS = 500
+/** A member that refuses the request for this long has an earlier release. Any member does so in its first moment. */
+const REFUSED_MS = 1_000
+
+/** What a returning folder asks about itself. */
+export interface FolderQuestion {
+  /** The process that has last written it. */
+  readonly writer: MemberId
+  /** The origins of which it has writes. */
+  readonly origins: readonly MemberId[]
+}
+
+/** What a member responds to a {@link FolderQuestion}. */
+export interface HostReport {
+  readonly name: string
+  /** The id of its `persist` folder. */
+  readonly folder?: string | undefined
+  /** When its database was last written before this start, if the member has not decided about it, or has set its sessions aside. */
+  readonly unusedAtMs?: number | undefined
+  /** Whether it is reading a database that it uses. */
+  readonly isReading?: boolean
+  /** Undefined until it has a copy. */
+  readonly history?: CopyHistory | undefined
+}
+
+/** How far the storage of this member is with its own database. */
+export interface OwnFolder extends Pick<HostReport, 'unusedAtMs' | 'isReading'> {
+  /** What the start waits for before it reads the database, as the end of a sentence. */
+  readonly waitsFor?: string | undefined
+}
+
+interface OtherHostsDeps {
+  readonly clock: Clock
+  readonly channel: Pick<Channel, 'rpc' | 'hosts' | 'group'>
+  copy(): PersistedCopy
+}
+
+/**
+ * Finds out what has happened while a folder was not in use. That must be known before its records are restored, when the copy hears
+ * nothing from other members yet. So all members respond here, with or without a disk.
+ */
+export class OtherHosts {
+  /** The storage keeps it up to date. */
+  own: OwnFolder = {}
+  /** Set when this member leaves: the processes of other hosts that keep serving. */
+  stayed: readonly MemberId[] | undefined
+  readonly #deps: OtherHostsDeps
+  readonly #rpc: RpcChannel<FolderQuestion, HostReport>
+  readonly #refusesSinceMs = new Map<MemberId, number>()
+
+  constructor(deps: OtherHostsDeps) {
+    this.#deps = deps
+    this.#rpc = deps.channel.rpc<FolderQuestion, HostReport>('~folders', question => this.ownReport(question))
+  }
+
+  ownReport({ writer, origins }: FolderQuestion): HostReport {
+    const copy = this.#deps.copy()
+    const { unusedAtMs, isReading = false } = this.own
+    return { name: copy.name, folder: copy.folder.id, unusedAtMs, isReading, history: copy.historyOf(writer, origins) }
+  }
+
+  /** The reports of the members that store sessions. Never rejects. */
+  async ask(question: FolderQuestion): Promise<HostReport[]> {
+    const { clock, channel } = this.#deps
+    // It dials the listed addresses.
+    channel.group.pollDiscovery()
+    const to = channel.hosts.flatMap(({ id, hasNoWeight }) => (hasNoWeight ? [] : id))
+    // It rejects if this member has left.
+    const result = await this.#rpc.request(question, { to, timeoutMs: RESPONSE_MS }).catch(() => undefined)
+    const reports = result?.replies.flatMap(({ value }) => value ?? []) ?? []
+    for (const { member, reason } of result?.missing ?? []) {
+      if (reason !== 'rejected') continue
+      const sinceMs = this.#refusesSinceMs.getOrInsert(member.id, clock.monotonic())
+      // An earlier release always serves from its folder, and discards any old one.
+      if (clock.monotonic() - sinceMs >= REFUSED_MS)
+        reports.push({ name: member.name, history: { hasWrites: true, remembersWriter: false, beganAtMs: 0 } })
+    }
+    return reports
+  }
+}
