@@ -121,7 +121,7 @@ for (const [title, later, withinMs] of [
   ['the old answers have expired', [], 45_000],
 ] as const) {
   test.serial(`a peer of the awaited answer that rejects the member keeps it unready until ${title}`, async t => {
-    const { sim, dns, startMs } = pods(t)
+    const { sim, dns, startMs } = pods(t, { secret: 'a secret that the other pod lacks' })
     const { network } = createSimRuntime(sim.sim, sim.network, sim.host('other'))
     const secured = network.secured({ keys: [], acceptsPlain: false, refused() {} })
     await secured.listen({ host: '0.0.0.0', port: 4_000 }, () => t.fail('It has accepted a connection'))

@@ -138,6 +138,17 @@ test.serial('members that have moved during a network partition meet when it hea
   t.pass()
 })
 
+test.serial('the next ports are asked again when a host that refused before was unreachable meanwhile', async t => {
+  const { sim, ready, moved } = site(t, listing(ONE, TWO))
+  const member = await ready('cli')
+  sim.partition(['cli'], ['two'])
+  await moved('two', 4_001, listing())
+  await sim.run(60_000)
+  sim.heal()
+  await sim.runUntil(() => member.members.length === 1, { within: 40_000 })
+  t.pass()
+})
+
 test.serial('a moved member that is paused for seconds is found before the new one is ready', async t => {
   const { sim, processOn, start, ready, login } = site(t, listing(TWO))
   const old = await ready('two')
