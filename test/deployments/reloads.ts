@@ -115,6 +115,12 @@ class Project {
     return this.#hasPm2 ? readdirSync(folder).reduce((all, file) => all + readFileSync(join(folder, file)), '') : ''
   }
 
+  /** Whether PM2 has killed a process, or one has given up its sessions to forestall that. */
+  get hasCutShort(): boolean {
+    const own = readFileSync(join(this.#env.PM2_HOME, 'pm2.log'), 'utf8')
+    return own.includes('still alive after') || this.log.includes('TRIBELINE_DATA_LOST')
+  }
+
   /** Whether a file in the folder of `persist` contains this text. */
   hasStored(text: string): boolean {
     return spawnSync('grep', ['-rqF', text, this.#env.SESSION_DIR]).status === 0
@@ -215,8 +221,16 @@ for (const [manager, lines] of Object.entries({ ...VARIANTS, CommonJS: COMMON_JS
   for (const instances of [1, 4]) {
     await scenario(`${manager}: PM2's defaults, ${instances} instances, 1,000 sessions`, lines, async project => {
       await project.pm2('start', 'app.js', '--name', 'shop', '-i', String(instances))
-      await survive(await loggedIn(instances, 1_000), () => reloadByPm2(project, 'shop'))
+      const visitors = await loggedIn(instances, 1_000)
+      assert((await visitors.during(() => reloadByPm2(project, 'shop'))) > 0)
       await until('a warning', 10_000, async () => /TRIBELINE_PM2.*kill_timeout of 1600/.test(project.log))
+      // The manual says that 1.6 s can be too short for partitioned sessions. Then the site must still serve new visitors.
+      if (manager === 'backup' && project.hasCutShort) {
+        console.log('  PM2 has cut a handover short')
+        return (await loggedIn(instances, 100)).visitAll()
+      }
+      await visitors.visitAll()
+      assert.deepEqual(visitors.failures, [])
     })
   }
 
