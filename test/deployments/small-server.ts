@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { createServer } from 'node:http'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { type LoopbackGroup, loopbackOptions } from '../../bench/harness/loopback.js'
 import { serve, tell } from '../../bench/harness/worker.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
@@ -22,6 +22,15 @@ export interface SmallOrders {
 const CART = 'x'.repeat(1_000)
 let cluster: Cluster
 
+async function respond(req: IncomingMessage, res: ServerResponse): Promise<unknown> {
+  const own = sessionOf(req)!
+  if (req.url === '/user') return res.end(own.principal ?? 'nobody')
+  if (req.url === '/logout') await own.logout()
+  else if (req.url!.startsWith('/login/')) await own.login(req.url!.slice('/login/'.length))
+  else return res.end(`visit ${(own.visits = (own.visits ?? 0) + 1)}`)
+  return res.end('done')
+}
+
 serve<SmallOrders>({
   async open({ name, group }) {
     process.on('warning', warning => tell(`${(warning as { code?: string }).code}: ${warning.message}`))
@@ -31,7 +40,7 @@ serve<SmallOrders>({
     const [ready, sessions] = [readyHandler(cluster), session({ cluster })]
     const server = createServer((req, res) => {
       if (req.url === '/ready') return ready(req, res)
-      sessions(req, res, () => res.end(`visit ${(sessionOf(req)!.visits = (sessionOf(req)!.visits ?? 0) + 1)}`))
+      sessions(req, res, () => respond(req, res))
     })
     await once(server.listen(0, '127.0.0.1'), 'listening')
     return portWithoutTimeouts(server)

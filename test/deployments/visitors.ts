@@ -13,10 +13,16 @@ interface Reply {
 }
 
 /** Never rejects. Without an agent, the request has a connection of its own. */
-export function ask(url: string, cookie = '', agent: Agent | false = false, timeoutMs = 60_000): Promise<Reply> {
+export function ask(
+  url: string,
+  cookie = '',
+  agent: Agent | false = false,
+  timeoutMs = 60_000,
+  headers: object = {},
+): Promise<Reply> {
   return new Promise(resolve => {
     const fail = ({ message }: Error): void => resolve({ status: 0, text: message, cookies: [] })
-    get(url, { agent, headers: { cookie }, signal: AbortSignal.timeout(timeoutMs) }, response => {
+    get(url, { agent, headers: { ...headers, cookie }, signal: AbortSignal.timeout(timeoutMs) }, response => {
       const { statusCode: status = 0, headers } = response
       response
         .toArray()
