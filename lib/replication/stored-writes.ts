@@ -1,5 +1,5 @@
 import type { Clock } from '../base/runtime/runtime.js'
-import { inTime, sleep, TimeLimit } from '../base/runtime/time-limit.js'
+import { endOfTurn, held, inTime, sleep, TimeLimit } from '../base/runtime/time-limit.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { RpcChannel, RpcHandler } from '../channel/rpc/rpc-channel.js'
 import type { SendReceipt } from '../channel/topic.js'
@@ -14,6 +14,8 @@ const CONFIRM_MS = 1_000
 const FIRST_DISK_MS = 5_000
 /** The third part of a request about a logout. Releases that do not know it respond as to any write. */
 const LOGOUT = 'logout'
+/** In place of an id: this member. */
+const HERE = ''
 
 /** Completes the receipt of a write that must be persisted by several members. `copies` and `timeoutMs` are those of the write. */
 export type StoredReceipt = (applied: SendReceipt, copies: number | 'all', timeoutMs: number) => Promise<SendReceipt>
@@ -42,6 +44,7 @@ interface StoredWritesDeps {
 export class StoredWrites {
   readonly #deps: StoredWritesDeps
   readonly #rpc: RpcChannel
+  readonly #nextStores = new Map<MemberId, Promise<boolean | undefined>>()
 
   constructor(deps: StoredWritesDeps) {
     this.#deps = deps
@@ -91,25 +94,31 @@ export class StoredWrites {
   /** Also true if no owner with a disk responds, because a logout does not fail for a member that is unavailable. */
   async #isInDatabases({ owners, awaitsEach }: LogoutDisks, { faulty }: SendReceipt): Promise<boolean> {
     const { clock, copy, persistence, isSilent } = this.#deps
-    const { written } = copy
     const isOwner = (name: string): boolean => owners?.includes(name) !== false
     const hasFailed = (id: MemberId): boolean =>
       isSilent(id) || faulty.some(({ member, reason }) => member.id === id && reason !== 'deferred')
-    const ask = async (id: MemberId): Promise<boolean | undefined> => {
-      const request = this.#rpc.request([written.origin, written.seq, LOGOUT], { to: [id], timeoutMs: FIRST_DISK_MS })
-      // It rejects if this member has left.
-      const reply = (await request.catch(() => undefined))?.replies[0]
-      return reply && reply.error === undefined
-    }
-    const stores = copy.awaited.withOwnDisk
-      .filter(({ id, name }) => isOwner(name) && !hasFailed(id))
-      .map(({ id }) => ask(id))
-    if (persistence !== undefined && isOwner(copy.name))
-      stores.push(inTime(clock, this.#storeLogout(written), FIRST_DISK_MS).then(isStored => isStored === true))
+    const others = copy.awaited.withOwnDisk.filter(({ id, name }) => isOwner(name) && !hasFailed(id))
+    const stores = others.map(({ id }) => this.#storeSoon(id))
+    if (persistence !== undefined && isOwner(copy.name)) stores.push(this.#storeSoon(HERE))
     const all = Promise.all(stores)
     if (awaitsEach) await inTime(clock, all, CONFIRM_MS)
     const isAny = all.then(results => results.includes(true) || !results.includes(false))
     return await Promise.race([isAny, ...stores.map(async store => (await store) === true || (await isAny))])
+  }
+
+  /** The logouts of one turn share a request, because there can be thousands. Undefined: the member has not responded. */
+  #storeSoon(id: MemberId): Promise<boolean | undefined> {
+    return this.#nextStores.getOrInsertComputed(id, async () => {
+      const { clock, copy } = this.#deps
+      await held(clock, endOfTurn(clock))
+      this.#nextStores.delete(id)
+      const { written } = copy
+      if (id === HERE) return (await inTime(clock, this.#storeLogout(written), FIRST_DISK_MS)) === true
+      const request = this.#rpc.request([written.origin, written.seq, LOGOUT], { to: [id], timeoutMs: FIRST_DISK_MS })
+      // It rejects if this member has left.
+      const reply = (await request.catch(() => undefined))?.replies[0]
+      return reply && reply.error === undefined
+    })
   }
 
   async #isStoredAnywhere(): Promise<boolean> {

@@ -167,9 +167,9 @@ class Clients {
     const options = this.#kind === 'stored' ? ({ ack: 'stored' } as const) : {}
     if (this.#random.chance(0.1)) {
       known.isEnding = true
-      this.#whenKept(node.sessions.invalidate(session, options), () => {
-        known.isOver = true
-      })
+      const logOut = node.sessions.invalidate(session, options)
+      // A confirmed logout is on a disk at once, whatever the kind.
+      void logOut?.then(({ outcome }) => (known.isOver ||= outcome === 'met')).catch(() => {})
       return
     }
     const n = ++known.written

@@ -13,6 +13,8 @@ import { SimFile } from './sim-file.js'
 export class OwnFolders extends PersistHosts {
   /** The folders that cannot be opened or written. */
   readonly full: Set<string> = new Set()
+  /** How often any disk was asked to write at once. */
+  flushes = 0
   syncMs: number = DISK_OPTIONS.syncMs
   readonly #sessions: SessionsOptions
 
@@ -49,6 +51,12 @@ export class OwnFolders extends PersistHosts {
     }
     const options = { ...DISK_OPTIONS, syncMs: this.syncMs, passivateAfterMs: 0 }
     const warn = (text: string): void => void this.warnings.push(`${name}: ${text}`)
-    return { open: () => new Disk({ clock, options, open, warn, setAside: async () => 'away' }) }
+    const disk = new Disk({ clock, options, open, warn, setAside: async () => 'away' })
+    const store = disk.stored.bind(disk)
+    const stored = (): Promise<boolean> => {
+      this.flushes++
+      return store()
+    }
+    return { open: () => Object.assign(disk, { stored }) }
   }
 }

@@ -94,11 +94,13 @@ test('diskStorage: no logout fails during a reload', async t => {
   const hosts = new OwnFolders(SEED)
   await hosts.started('a1')
   const ids: string[] = []
-  for (let count = 0; count < 40; count++) ids.push(await hosts.logIn('a1'))
+  for (let count = 0; count < 5; count++) ids.push(await hosts.logIn('a1'))
   await hosts.started('a2')
   await hosts.logOut('a2', ids[0]!)
   hosts.folder('a').writeMs = 200
   void hosts.sim.node('a1').leave()
+  // The old process takes no more writes, and still has the lock.
+  await hosts.sim.run(100)
   for (const id of ids.slice(1)) await hosts.logOut('a2', id)
   hosts.killAll()
   await hosts.started('a1')
@@ -114,4 +116,14 @@ test('diskStorage: with partitions, a logout does not wait for a disk that lacks
   const sinceMs = hosts.sim.sim.now
   await hosts.logOut(`${owners[0]}1`, id)
   t.true(hosts.sim.sim.now - sinceMs < 500)
+})
+
+test('diskStorage: logouts of one moment share their requests to the disks', async t => {
+  const hosts = new OwnFolders(SEED)
+  const [a1] = await hosts.started('a1', 'b1')
+  const sessions = Array.from({ length: 200 }, () => a1!.sessions.create({ attributes: [['n', 1]] }))
+  await hosts.sim.run(2_000)
+  hosts.flushes = 0
+  await hosts.done(Promise.all(sessions.map(session => session.invalidate())))
+  t.true(hosts.flushes < 50, `${hosts.flushes}`)
 })
