@@ -46,13 +46,7 @@ function serves(status: MemberStatus): boolean {
 
 /** Throws unless its sessions are on other members, its disk or in a database, and its maps on one of the `applications`. */
 function checkLoss(own: MemberStatus, others: readonly MemberStatus[], applications: readonly MemberStatus[]): void {
-  const { database } = own
   const { name, foreign, disk, isInGrid, silent, servers } = own
-  if (database?.problem !== undefined && database.pending > 0) {
-    throw new DrainRefusedError(
-      `${name} would lose changes that ${database.product} has not stored: ${database.problem}`,
-    )
-  }
   const only = onlyCopyOf(
     own,
     applications.filter(({ state }) => state === 'ready'),

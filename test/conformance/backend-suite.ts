@@ -93,7 +93,7 @@ export function backendSuite(test: Register, setUp: SetUp): void {
     const [a, b, c] = group.web
     await logIn(group, a, IDS)
     await usersAt(group, c, IDS)
-    const shown = IDS.filter(id => kind === 'redis' || c.holders(id).includes('c'))
+    const shown = IDS.filter(id => c.holders(id).includes('c'))
     group.isolate(c)
     await group.settled(Promise.all(IDS.map(id => b.users.end(id))))
     const users = await group.settled(Promise.all(IDS.map(id => userAt(c, id))))
@@ -168,7 +168,6 @@ export function backendSuite(test: Register, setUp: SetUp): void {
           await eventually(t, group, () => group.settled(cartAt(browser, ports[1], '/?cart=later')), 'later')
       }
     },
-    kind === 'redis' ? { sessions: { onShortfall: 'throw' } } : {},
   )
 
   check(
@@ -220,21 +219,6 @@ export function backendSuite(test: Register, setUp: SetUp): void {
         t.is(await group.settled(cartAt(new Browser(0, browser.cookies), there)), 'none', why)
     }
   })
-
-  // With PostgreSQL, no write waits for the end of an outage.
-  if (kind === 'redis') {
-    check('unknown: a new session that is still on its way to the database gets 503', async (t, group) => {
-      const [a, b] = group.web
-      const front = frontEndsOf(a)[0] as FrontEnd
-      const [here, there] = [await front.serve(t, a), await front.serve(t, b)]
-      const browser = new Browser(here)
-      group.isolate(a)
-      await group.settled(cartAt(browser, here, '/?cart=tea'))
-      t.is(await group.settled(cartAt(browser, there)), '503')
-      group.heal()
-      await eventually(t, group, () => group.settled(cartAt(browser, there)), 'tea')
-    })
-  }
 
   check(
     'expiry: a member that was cut off does not bring an idle session back',

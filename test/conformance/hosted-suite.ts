@@ -20,7 +20,6 @@ export interface Hosted {
 }
 
 const ALONE = { mode: 'standalone' } as const
-const STRICT = { ...ALONE, sessions: { onShortfall: 'throw' } } as const
 const FASTER = 5
 const faster = (): ClusterOptions => ({ ...ALONE, runtime: fasterRuntime(FASTER), sessions: { ackTimeoutMs: 60_000 } })
 
@@ -49,8 +48,8 @@ export async function servesAll(
 /** Slow databases, frozen processes and idle servers. These tests mostly wait, so they run side by side. */
 export function hostedSuite(start: (t: ExecutionContext) => Promise<Hosted>): void {
   for (const [what, pauseMs, options, timeoutMs] of [
-    ['by default', 3_000, STRICT, undefined],
-    ['with a timeout of the client', 6_500, STRICT, 20_000],
+    ['by default', 3_000, ALONE, undefined],
+    ['with a timeout of the client', 6_500, ALONE, 20_000],
     ['with ackTimeoutMs', 6_500, { ...ALONE, sessions: { ackTimeoutMs: 20_000 } }, undefined],
   ] as const) {
     test(`a pause of ${pauseMs} ms fails no request ${what}`, async t => {
@@ -61,10 +60,7 @@ export function hostedSuite(start: (t: ExecutionContext) => Promise<Hosted>): vo
 
   test('a shorter ackTimeoutMs of the cluster or of one write ends the wait', async t => {
     const { member, pause } = await start(t)
-    const [a, b] = [
-      await member(STRICT),
-      await member({ ...ALONE, sessions: { ...STRICT.sessions, ackTimeoutMs: 100 } }),
-    ]
+    const [a, b] = [await member(ALONE), await member({ ...ALONE, sessions: { ackTimeoutMs: 100 } })]
     await pause(3_000)
     const session = a.sessions.create({ deferred: true }).set('n', 1)
     await t.throwsAsync(async () => a.sessions.commit(session, { ackTimeoutMs: 100 }), { code: 'SESSION_UNAVAILABLE' })
@@ -74,7 +70,7 @@ export function hostedSuite(start: (t: ExecutionContext) => Promise<Hosted>): vo
   test('a round trip of 300 ms fails no request, from the start on', async t => {
     const { gate, member, direct } = await start(t)
     gate.delayMs = 150
-    await servesAll(t, await member(STRICT), await direct(ALONE), () => {})
+    await servesAll(t, await member(ALONE), await direct(ALONE), () => {})
   })
 
   test('a request waits for a session that a slow member is still writing', async t => {
@@ -92,7 +88,7 @@ export function hostedSuite(start: (t: ExecutionContext) => Promise<Hosted>): vo
     test(`the first requests after ${wasSuspended ? 'a suspension' : 'a freeze'} reconnect, and see a logout`, async t => {
       const { gate, member, direct } = await start(t)
       const runtime = jumpingRuntime()
-      const [a, other] = [await member({ ...STRICT, runtime }), await direct(ALONE)]
+      const [a, other] = [await member({ ...ALONE, runtime }), await direct(ALONE)]
       const [kept, ended] = [await begin(a, { n: 1 }), await begin(a, { n: 2 })]
       gate.swallow()
       await other.users.end(ended)

@@ -63,6 +63,7 @@ export interface SimulatedGroup extends Group {
   nowMs(): number
   /** Only with a database: from now on, it tells no member of changes. */
   loseNotices?(): void
+  readonly database?: MemoryDatabase
   clockOf(member: Cluster): Clock
   /** Lets the clock of a member jump ahead. The group needs a second for each millisecond to agree on the time again. */
   skew(member: Cluster, ms: number): void
@@ -158,6 +159,7 @@ export const EXTERNAL: readonly Omit<EmbeddedSetUp, 'servers' | 'sessionsOf'>[] 
       now = group.nowMs
       const { lag } = group
       return Object.assign(group, {
+        database,
         lag(member: Cluster, ms: number) {
           lag(member, ms)
           database.lagsMs.set(member.name, ms)

@@ -10,7 +10,7 @@ import { call, type Handler, serveDropIn, serveWith } from './drop-in.js'
 import { cartAt, frontEnds } from './front-ends.js'
 import { applications, onExpress } from './passport-apps.js'
 import { type Bag, libraries } from './session-libraries.js'
-import type { SetUp } from './set-ups.js'
+import type { EmbeddedSetUp, Group, SetUp } from './set-ups.js'
 
 interface Shop {
   readonly name: string
@@ -18,6 +18,8 @@ interface Shop {
   readonly logout: string
   serve(t: ExecutionContext, cluster: Cluster): Promise<number>
 }
+
+const SUCCESS = /^(none|tea|302)$/
 
 let logins = 0
 
@@ -33,23 +35,19 @@ async function regenerate(url: string, current: () => Bag): Promise<undefined> {
 const withStore = (cluster: SessionHost): RequestHandler =>
   expressSession({ secret, store: new TribelineStore({ cluster }), resave: false, saveUninitialized: false })
 
-/** With Redis, the callback must get no error, because many programs would throw it. */
-function destroyAndClear(t: ExecutionContext, cluster: Cluster): Handler {
-  return async (req, bag, res) => {
-    if (req.url === '/login') bag.user = 'ann'
-    if (req.url !== '/logout') return
-    const error = await call(bag, 'destroy')
-    if (cluster.stats().disk === undefined) t.is(error, null)
-    res.clearCookie('connect.sid')
-  }
+const destroyAndClear: Handler = async (req, bag, res) => {
+  if (req.url === '/login') bag.user = 'ann'
+  if (req.url !== '/logout') return
+  await call(bag, 'destroy')
+  res.clearCookie('connect.sid')
 }
 
 const PATHS = { login: '/login', logout: '/logout' }
 const SHOPS: Record<string, readonly Shop[]> = {
   destroy: frontEnds.map(({ name, serve }) => ({ ...PATHS, name, serve, login: '/?cart=tea' })),
   'destroy and clearCookie': [
-    { ...PATHS, name: 'drop-in', serve: (t, cluster) => serveDropIn(t, { cluster }, destroyAndClear(t, cluster)) },
-    { ...PATHS, name: 'store', serve: (t, cluster) => serveWith(t, withStore(cluster), destroyAndClear(t, cluster)) },
+    { ...PATHS, name: 'drop-in', serve: (t, cluster) => serveDropIn(t, { cluster }, destroyAndClear) },
+    { ...PATHS, name: 'store', serve: (t, cluster) => serveWith(t, withStore(cluster), destroyAndClear) },
   ],
   Passport: Object.entries({ ...applications, store: onExpress(withStore as never) }).flatMap(([name, serve]) =>
     ['/logout', '/logout?keep', '/logout?flash'].map(logout => ({
@@ -83,49 +81,68 @@ const SHOPS: Record<string, readonly Shop[]> = {
   ],
 }
 
-/** Checks every way to log out while the storage refuses writes, and the members go on without it. */
+/** Serves each shop on one member. `expect` sends a request to each, and compares the results. */
+async function open(t: ExecutionContext, group: Group, shops: readonly Shop[]) {
+  const ports = await Promise.all(shops.map(({ serve }) => serve(t, group.web[0])))
+  const expect = async (expected: RegExp, browsers: Browser[], step: 'login' | 'logout' | 'read', when: string) => {
+    const requests = shops.map((shop, at) => cartAt(browsers[at]!, ports[at]!, step === 'read' ? '/' : shop[step]))
+    const results = await group.settled(Promise.all(requests))
+    t.deepEqual(
+      shops.flatMap(({ name }, at) => (expected.test(results[at]!) ? [] : `${name}: ${results[at]}`)),
+      [],
+      `${step} ${when}`,
+    )
+  }
+  const loggedIn = async (): Promise<Browser[]> => {
+    const browsers = ports.map(port => new Browser(port))
+    for (const step of ['login', 'read', 'read'] as const) {
+      await expect(SUCCESS, browsers, step, 'before')
+      await group.elapse(200)
+    }
+    return browsers
+  }
+  return { expect, loggedIn }
+}
+
+/** Checks every way to log out while the disks refuse writes, and the members go on without them. */
 export function unstoredLogouts(test: Register, setUp: SetUp): void {
   for (const [way, shops] of Object.entries(SHOPS)) {
     test(`${setUp.name}: a logout by ${way} gets 503 until it is stored, and logins go on`, async t => {
       const group = await setUp.start(t)
-      const [a] = group.web
-      const ports = await Promise.all(shops.map(({ serve }) => serve(t, a)))
-      const [leaving, staying] = [ports.map(port => new Browser(port)), ports.map(port => new Browser(port))]
-      const expect = async (
-        expected: string,
-        browsers: Browser[],
-        step: 'login' | 'logout' | 'read',
-        when: string,
-      ): Promise<void> => {
-        const requests = shops.map((shop, at) => cartAt(browsers[at]!, ports[at]!, step === 'read' ? '/' : shop[step]))
-        const results = (await group.settled(Promise.all(requests))).map(result =>
-          result.replace(/none|tea|302/, 'success'),
-        )
-        t.deepEqual(
-          shops.flatMap(({ name }, at) => (results[at] === expected ? [] : `${name}: ${results[at]}`)),
-          [],
-          `${step} ${when}`,
-        )
-      }
-      for (const step of ['login', 'read', 'read'] as const) {
-        for (const browsers of [leaving, staying]) await expect('success', browsers, step, 'before')
-        await group.elapse(200)
-      }
-      const short = new Set<string>()
-      a.sessions.on('shortfall', ({ id }) => short.add(id))
+      const { expect, loggedIn } = await open(t, group, shops)
+      const [leaving, staying] = [await loggedIn(), await loggedIn()]
       for (const volume of group.volumes ?? []) volume.room = { bytes: 0, error: 'ENOSPC' }
-      if (group.volumes === undefined) group.isolate(a)
 
-      await expect('503', leaving, 'logout', 'at first')
-      if (group.volumes === undefined) t.true(short.size >= shops.length)
-      await expect('503', leaving, 'logout', 'again')
-      await expect('success', staying, 'read', 'meanwhile')
-      await expect('success', staying, 'login', 'meanwhile')
+      await expect(/^503$/, leaving, 'logout', 'at first')
+      await expect(/^503$/, leaving, 'logout', 'again')
+      await expect(SUCCESS, staying, 'read', 'meanwhile')
+      await expect(SUCCESS, staying, 'login', 'meanwhile')
 
       for (const volume of group.volumes ?? []) volume.room = undefined
-      group.heal()
-      while (a.stats().disk?.problem ?? a.stats().database?.pending) await group.elapse(500)
-      await expect('success', leaving, 'logout', 'afterwards')
+      while (group.web[0].stats().disk?.problem) await group.elapse(500)
+      await expect(SUCCESS, leaving, 'logout', 'afterwards')
     })
+  }
+}
+
+/** Checks every way to log out while the writes to a database hang and then fail. With `ackTimeoutMs`, the response comes first. */
+export function failedLogouts(test: Register, setUp: Pick<EmbeddedSetUp, 'name' | 'start'>): void {
+  for (const [way, shops] of Object.entries(SHOPS)) {
+    for (const sessions of [{}, { ackTimeoutMs: 100 }]) {
+      test(`${setUp.name}, ${JSON.stringify(sessions)}: a logout by ${way} succeeds only if it is stored`, async t => {
+        const group = await setUp.start(t, { sessions })
+        const stored = async (): Promise<Set<string>> => new Set(await group.settled(group.web[1].sessions.scan('')))
+        const { expect, loggedIn } = await open(t, group, shops)
+        const browsers = await loggedIn()
+        const before = await stored()
+        group.database!.slowWrites = { ms: 4_000, fails: true }
+        for (const when of ['at first', 'again']) await expect(/^(50[03]|broken)$/, browsers, 'logout', when)
+
+        group.database!.slowWrites = undefined
+        await group.elapse(5_000)
+        await expect(SUCCESS, browsers, 'logout', 'afterwards')
+        t.deepEqual([before.size, [...before.intersection(await stored())]], [shops.length, []])
+      })
+    }
   }
 }

@@ -88,7 +88,6 @@ export function memoryMember(
         clock,
         checkLogout: undefined,
         hasDiskProblem: () => false,
-        hasQueued: () => false,
       }),
       oldStores: { areWritten: false, areRead: false, delete: async () => {} },
       missingDisk: () => undefined,

@@ -55,9 +55,6 @@ test('without Redis, an administrator sees the copies, and that there may be mor
   const { sessions, more, problems } = await service.sessions()
   t.deepEqual([sessions.length, more], [1, true])
   t.regex(String(problems), /^a cannot search Redis/)
-  a.sessions.create({ attributes: [['cart', 2]] })
-  await until(() => a.stats().database?.problem !== undefined)
-  await t.throwsAsync(service.drain('a', { ifSafe: true }), { message: /changes that Redis has not stored/ })
 })
 
 test('the list begins with the sessions that were used last, and listing is no use', async t => {

@@ -1,79 +1,64 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import test from 'ava'
 import type { Session } from '../../lib/index.js'
 import { until } from '../helpers/loopback-cluster.js'
+import { begin, change, look } from '../postgres/postgres-group.js'
 import { clientOf, open, PACKAGES, redisGroup } from './redis-group.js'
 
+const UNAVAILABLE = 'SESSION_UNAVAILABLE'
+
 for (const client of PACKAGES) {
-  test.serial(`${client}: without Redis, cached sessions are stale, others unavailable, and writes wait`, async t => {
-    const { gate, member } = await redisGroup(t)
-    const [a, b] = await Promise.all([member('a', { client }), member('b', { client })])
-    const known = a.sessions.create({ attributes: [['n', 1]] })
-    const unknown = b.sessions.create({ attributes: [['n', 2]] })
-    await Promise.all([open(a, known.id), open(b, unknown.id)])
+  test.serial(`${client}: without Redis, requests wait and fail, and nothing is stored later`, async t => {
+    const { gate, redis, admin, member } = await redisGroup(t)
+    const a = await member('a', { client, mode: 'standalone' })
+    const b = await member('b', { mode: 'standalone', home: { client: clientOf(client, redis.port) } })
+    const [read, written, ended] = [await begin(a, { n: 1 }), await begin(a, { n: 1 }), await begin(a, { n: 1 })]
+    const views = [written, ended].map(id => a.sessions.find(id)) as [Session, Session]
+    const startMs = performance.now()
     gate.shut()
-    await until(() => a.sessions.load?.(known.id) !== undefined)
-    t.is(await a.sessions.load?.(known.id), 'stale')
-    await t.throwsAsync(async () => a.sessions.load?.(unknown.id), { code: 'SESSION_UNAVAILABLE' })
-    const session = a.sessions.find(known.id) as Session
-    t.like(await a.sessions.commit(session.set('n', 3)), { outcome: 'unknown' })
-    t.like(await a.sessions.commit(session.set('m', 4)), { outcome: 'unknown' })
-    t.is(a.sessions.find(known.id)?.get('n'), 3, 'this member shows the change already')
-    const begun = a.sessions.create({ attributes: [['n', 5]] })
-    const ended = b.sessions.find(unknown.id)?.invalidate()
-    t.like(await ended, { outcome: 'unknown' })
-    t.is(await open(b, unknown.id), undefined, 'nor does a session come back that was ended here')
+    await until(() => a.stats().database?.problem !== undefined)
+    t.like(await b.users.end(read), { outcome: 'met' })
+    const calls = [
+      () => open(a, read),
+      () => begin(a, { n: 2 }),
+      async () => a.sessions.commit(views[0].set('n', 2)),
+      async () => views[1].invalidate(),
+    ]
+    const fail = async (call: () => Promise<unknown>): Promise<void> => {
+      await t.throwsAsync(call, { code: UNAVAILABLE })
+      t.true(performance.now() - startMs > 4_900)
+    }
+    await Promise.all(calls.map(fail))
+    t.is(await Promise.race([look(a, written), delay(2_000, 'it waits again')]), UNAVAILABLE)
+    t.notRegex(a.stats().database?.problem ?? 'does not answer', /does not answer/, 'the real reason stays')
     gate.open()
-    await until(() => b.sessions.load?.(unknown.id) !== undefined)
-    const result = await a.drain({ graceMs: 0 })
-    t.deepEqual(result.undelivered, 0)
-    const look = async (id: string): Promise<unknown> => (await open(b, id).catch(() => undefined))?.get('n')
-    while ((await look(known.id)) !== 3) await new Promise(resolve => setImmediate(resolve))
-    t.is(b.sessions.find(known.id)?.get('m'), 4)
-    t.is(await look(begun.id), 5)
-    t.is(await open(b, unknown.id), undefined)
+    await until(() => a.stats().database?.problem === undefined)
+    t.deepEqual(await Promise.all([read, written, ended].map(id => look(a, id))), [undefined, 1, 1])
+    t.is(await change(a, written, 3), 'met')
+    t.is((await admin.keys('tl:{*')).length, 3)
+  })
+
+  test.serial(`${client}: a short outage fails no request`, async t => {
+    const { gate, member } = await redisGroup(t)
+    const a = await member('a', { client })
+    const [read, written] = [await begin(a, { n: 1 }), await begin(a, { n: 1 })]
+    gate.shut()
+    await until(() => a.stats().database?.problem !== undefined)
+    const results = Promise.all([look(a, read), change(a, written, 2), begin(a, { n: 3 }).then(id => look(a, id))])
+    gate.open()
+    t.deepEqual(await results, [1, 'met', 3])
   })
 }
 
-test.serial('writes that would wait fail if the cluster is told so, and leave the session as it was', async t => {
-  const { gate, member } = await redisGroup(t)
-  const a = await member('a', { sessions: { onShortfall: 'throw' } })
-  const session = a.sessions.create({ attributes: [['n', 1]] })
-  await open(a, session.id)
-  gate.shut()
-  await until(() => a.sessions.load?.(session.id) !== undefined)
-  await t.throwsAsync(async () => a.sessions.commit(session.set('n', 2)), { code: 'SESSION_UNAVAILABLE' })
-  t.is((await open(a, session.id))?.get('n'), 1)
-  await t.throwsAsync(async () => a.sessions.find(session.id)?.invalidate(), { code: 'SESSION_UNAVAILABLE' })
-  t.is((await open(a, session.id))?.get('n'), 1)
-})
-
-test.serial('the queue is bounded', async t => {
-  const { gate, member } = await redisGroup(t)
-  const a = await member('a', { home: { queueBytes: 65_536 } })
-  const session = a.sessions.create({ attributes: [['n', 1]] })
-  await open(a, session.id)
-  gate.shut()
-  await until(() => a.sessions.load?.(session.id) !== undefined)
-  t.like(await a.sessions.commit(session.set('text', 'x'.repeat(40_000))), { outcome: 'unknown' })
-  await t.throwsAsync(async () => a.sessions.commit(session.set('text', 'y'.repeat(40_000))), {
-    code: 'SESSION_UNAVAILABLE',
-  })
-  t.regex(String(a.sessions.find(session.id)?.get('text')), /^x+$/)
-})
-
-test.serial('a Redis that hangs is like none, and goes on where it was', async t => {
+test.serial('a Redis that hangs is like none, and service resumes after it', async t => {
   const { redis, member } = await redisGroup(t)
-  const [a, b] = await Promise.all([member('a'), member('b')])
-  const session = a.sessions.create({ deferred: true })
-  await a.sessions.commit(session.set('n', 1))
-  t.is((await open(b, session.id))?.get('n'), 1)
+  const a = await member('a')
+  const id = await begin(a, { n: 1 })
   process.kill(redis.pid as number, 'SIGSTOP')
-  t.like(await a.sessions.commit(session.set('n', 2)), { outcome: 'unknown' })
-  t.like(await a.sessions.commit(session.set('m', 3)), { outcome: 'unknown' })
-  t.is(await a.sessions.load?.(session.id), 'stale')
+  t.deepEqual([await change(a, id, 2), await look(a, id)], [UNAVAILABLE, UNAVAILABLE])
   process.kill(redis.pid as number, 'SIGCONT')
-  while ((await open(b, session.id))?.get('m') !== 3) await new Promise(resolve => setImmediate(resolve))
-  t.is(b.sessions.find(session.id)?.get('n'), 2)
+  await until(() => a.stats().database?.problem === undefined)
+  t.is(await change(a, id, 3), 'met')
 })
 
 test.serial('what Redis loses is lost everywhere', async t => {
@@ -89,12 +74,12 @@ test.serial('what Redis loses is lost everywhere', async t => {
   t.is((await open(b, session.id))?.get('n'), 2)
   // A replica takes over that lacks the last write. Then somebody else makes one, so that the version is the same again.
   gate.shut()
+  await until(() => [a, b].every(one => one.stats().database?.problem !== undefined))
   await admin.restore(key, 0, replica, 'REPLACE')
   await admin.multi().hset(key, 'm', 'x').hincrby(key, '~v', 1).exec()
   gate.open()
   for (const cluster of [a, b]) {
-    while ((await cluster.sessions.load?.(session.id)) === 'stale') await new Promise(resolve => setImmediate(resolve))
-    t.is(cluster.sessions.find(session.id)?.get('n'), 1)
+    t.is(await look(cluster, session.id), 1)
   }
 })
 
@@ -113,18 +98,6 @@ for (const client of PACKAGES) {
   })
 }
 
-test.serial(
-  'without tracking no copy is shown in an outage, because it may be of a session that has ended',
-  async t => {
-    const { gate, member } = await redisGroup(t)
-    const a = await member('a', { home: { tracking: false } })
-    const session = a.sessions.create({ deferred: true }).set('n', 1)
-    await a.sessions.commit(session)
-    gate.shut()
-    await t.throwsAsync(open(a, session.id), { code: 'SESSION_UNAVAILABLE' })
-  },
-)
-
 test.serial('of a change that waited and one that was confirmed meanwhile, the later one wins', async t => {
   const { gate, redis, member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b', { home: { client: clientOf('redis', redis.port) } })])
@@ -137,7 +110,7 @@ test.serial('of a change that waited and one that was confirmed meanwhile, the l
     await until(() => Math.min(...times()) > nowMs + 2)
   }
   gate.shut()
-  await a.sessions.commit(session.set('first', 'a'))
+  void a.sessions.commit(session.set('first', 'a'))
   session.set('early', 'a').set('gone', 'a').delete('back')
   void a.sessions.commit(session)
   await later()

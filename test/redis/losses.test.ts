@@ -9,15 +9,15 @@ import { serveDropIn } from '../conformance/drop-in.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { clientOf, open, redisGroup } from './redis-group.js'
 
-test.serial('a server that ends while changes wait loses only these, and a warning counts them', async t => {
+test.serial('a server that leaves warns of the changes that Redis has not confirmed', async t => {
   const { gate, redis, member } = await redisGroup(t)
   const [a, b] = await Promise.all([member('a'), member('b', { home: { client: clientOf('redis', redis.port) } })])
   const session = a.sessions.create({ deferred: true })
   await a.sessions.commit(session.set('n', 1))
   gate.shut()
   await once(process, 'warning')
-  t.like(await a.sessions.commit(session.set('n', 2)), { outcome: 'unknown' })
-  const [[warning]] = await Promise.all([once(process, 'warning'), a.leave()])
+  const failed = t.throwsAsync(async () => a.sessions.commit(session.set('n', 2)), { code: 'SESSION_UNAVAILABLE' })
+  const [[warning]] = await Promise.all([once(process, 'warning'), a.leave(), failed])
   t.regex(warning.message, /last changes of 1 sessions/)
   t.is((await open(b, session.id))?.get('n'), 1)
 })
@@ -57,42 +57,6 @@ test.serial('a forced logout needs as many copies as a write', async t => {
   await a.users.login(a.sessions.create({ deferred: true }), 'ann')
   t.like(await a.users.endAll('ann'), { outcome: 'short', wanted: 2, applied: 1 })
   t.is(a.stats().database?.problem, 'only 0 of 1 replicas confirm writes in time')
-})
-
-for (const setting of ['min-replicas-to-write', 'maxmemory']) {
-  test.serial(`changes and logouts that wait outlast a refusal because of ${setting}`, async t => {
-    const { gate, admin, member } = await redisGroup(t)
-    const a = await member('a')
-    const [changed, ended] = [a.sessions.create({ deferred: true }), a.sessions.create({ deferred: true })]
-    for (const session of [changed, ended]) await a.sessions.commit(session.set('n', 1))
-    gate.shut()
-    t.like(await a.sessions.commit(changed.set('n', 2)), { outcome: 'unknown' })
-    t.like(await ended.invalidate(), { outcome: 'unknown' })
-    await admin.config('SET', setting, '1')
-    gate.open()
-    await until(() => /^(NOREPLICAS|OOM)/.test(a.stats().database?.problem ?? ''))
-    await admin.config('SET', setting, '0')
-    await until(() => a.stats().database?.pending === 0)
-    const b = await member('b')
-    t.is((await open(b, changed.id))?.get('n'), 2)
-    t.is(await open(b, ended.id), undefined)
-  })
-}
-
-test.serial('a slow link gets the changes that waited once', async t => {
-  const { gate, member } = await redisGroup(t)
-  const a = await member('a')
-  gate.shut()
-  await until(() => a.stats().database?.problem !== undefined)
-  await Promise.all(
-    Array.from({ length: 100 }, () =>
-      a.sessions.commit(a.sessions.create({ deferred: true }).set('text', 'x'.repeat(50_000))),
-    ),
-  )
-  gate.bytesPerMs = 2_000
-  gate.open()
-  await until(() => a.stats().database?.pending === 0)
-  t.true(gate.bytes[0] < 6_500_000)
 })
 
 test.serial('a password that is wrong or missing fails each write, and one that is not needed does not', async t => {

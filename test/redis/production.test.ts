@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto'
-import { setTimeout as delay } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { AdminService, metricsText } from '../../lib/admin/index.js'
 import { redisHome } from '../../lib/backends/redis/index.js'
@@ -41,6 +40,11 @@ async function write(member: Cluster, options = {}): Promise<{ sessions: Session
   return { sessions, outcome: [...new Set(receipts.map(receipt => receipt?.outcome))].join() }
 }
 
+/** As {@link write}, while Redis may be unavailable. */
+function attempt(member: Cluster, options = {}): ReturnType<typeof write> {
+  return write(member, options).catch(({ code }) => ({ sessions: [], outcome: code }))
+}
+
 async function read(member: Cluster, id: string): Promise<unknown> {
   return (await open(member, id))?.get('n')
 }
@@ -54,7 +58,7 @@ async function healed(
   const isWell = async (member: Cluster): Promise<boolean> => {
     const state = member.stats().database!
     if (state.problem !== undefined || state.isTracked !== isTracked) return false
-    const { sessions, outcome } = await write(member)
+    const { sessions, outcome } = await attempt(member)
     const keys = await Promise.all(sessions.map(({ id }) => redis.each('KEYS', `shop:tl:{*}${id}`)))
     return outcome === 'met' && keys.flat(2).length === sessions.length
   }
@@ -195,9 +199,7 @@ const EVENTS: readonly (readonly [
     'all connections go silent',
     async (t, world) => {
       for (const gate of world.redis.gates) gate.swallow()
-      // Each failed try is queued. Without a pause, this one process would have thousands to send within the time limit.
-      const isCopied = async (member: Cluster): Promise<boolean> =>
-        (await write(member, COPIED)).outcome === 'met' || delay(100, false)
+      const isCopied = async (member: Cluster): Promise<boolean> => (await attempt(member, COPIED)).outcome === 'met'
       await Promise.all([healed(t, world), world.each(member => until(() => isCopied(member), HEAL_MS))])
     },
   ],
@@ -265,7 +267,7 @@ const EVENTS: readonly (readonly [
       if (world.redis.kind === 'sentinel')
         await world.redis.replicas[0]!.admin.replicaof('127.0.0.1', world.redis.primaries[0]!.port)
       await world.redis.inStep()
-      await world.each(member => until(async () => (await write(member, COPIED)).outcome === 'met', HEAL_MS))
+      await world.each(member => until(async () => (await attempt(member, COPIED)).outcome === 'met', HEAL_MS))
     },
   ],
   [

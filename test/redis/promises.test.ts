@@ -9,7 +9,6 @@ import { compareClientsOnRealTime } from '../conformance/client-comparison.js'
 import { cartAt, frontEnds } from '../conformance/front-ends.js'
 import { sessionStoreSuite } from '../conformance/session-store-suite.js'
 import type { SetUp } from '../conformance/set-ups.js'
-import { unstoredLogouts } from '../conformance/unstored-logouts.js'
 import { Gate } from '../helpers/gate.js'
 import { plainClock } from '../helpers/plain-runtime.js'
 import { clientOf, redisGroup } from './redis-group.js'
@@ -60,7 +59,6 @@ const inRedis: SetUp = {
 }
 
 backendSuite(test.serial, inRedis)
-unstoredLogouts(test.serial, inRedis)
 compareClientsOnRealTime(test.serial, inRedis)
 
 sessionStoreSuite(test.serial, 'Redis, store', async t => {
@@ -114,9 +112,9 @@ test.serial(
   },
 )
 
-test.serial("Redis: dropped change: with onShortfall 'throw', a write to a Redis that hangs fails", async t => {
+test.serial('Redis: dropped change: a write to a Redis that hangs fails', async t => {
   const { redis, member } = await redisGroup(t)
-  const { sessions } = await member('a', { sessions: { onShortfall: 'throw' } })
+  const { sessions } = await member('a')
   const session = sessions.create({ deferred: true })
   await sessions.commit(session.set('n', 1))
   process.kill(redis.pid as number, 'SIGSTOP')

@@ -11,6 +11,7 @@ import type { AnyRedisClient } from '../../lib/backends/redis/clients/redis-clie
 import { redisHome } from '../../lib/backends/redis/index.js'
 import type { Cluster } from '../../lib/index.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
+import { change, look } from '../postgres/postgres-group.js'
 import { redisCluster } from './redis-cluster.js'
 import { redisGroup } from './redis-group.js'
 
@@ -41,6 +42,18 @@ test.serial('a write can wait for replicas, and says how many have it', async t 
   t.teardown(() => promoted.disconnect())
   await promoted.replicaof('NO', 'ONE')
   t.like(await a.sessions.commit(session.set('n', 4), { copies: 2 }), { outcome: 'short', applied: 1 })
+})
+
+test.serial('a write that the primary has does not fail because the wait for replicas hangs', async t => {
+  const { admin, gate, member } = await redisGroup(t)
+  const { sessions } = await member('a', { sessions: { copies: 2, ackTimeoutMs: 1_000 } })
+  const ended = sessions.create({ deferred: true }).set('n', 1)
+  await sessions.commit(ended, { copies: 1 })
+  const receipts = Promise.all([sessions.commit(sessions.create({ deferred: true }).set('n', 1)), ended.invalidate()])
+  const isWaiting = async (): Promise<boolean> => /blocked_clients:1/.test(await admin.info('clients'))
+  await until(isWaiting)
+  gate.swallow()
+  t.like(await receipts, [{ applied: 1 }, { applied: 1 }])
 })
 
 const behindSentinel: Readonly<Record<string, (port: number) => AnyRedisClient>> = {
@@ -83,14 +96,8 @@ async function replacePrimary(t: ExecutionContext, clientOf: (port: number) => A
   const session = a.sessions.create({ deferred: true }).set('n', 1)
   t.like(await a.sessions.commit(session, { copies: 2 }), { outcome: 'met', applied: 2 })
   await primary?.stop()
-  await until(() => a.sessions.load?.(session.id)?.catch(() => {}) !== undefined)
-  t.like(await a.sessions.commit(session.set('n', 2)), { outcome: 'unknown' })
-  const seen = async (): Promise<unknown> => {
-    await b.sessions.load?.(session.id)?.catch(() => {})
-    return b.sessions.find(session.id)?.get('n')
-  }
-  while ((await seen()) !== 2) await new Promise(resolve => setTimeout(resolve, 20))
-  t.is(await seen(), 2)
+  await until(async () => (await change(a, session.id, 2)) === 'met', 30_000)
+  await until(async () => (await look(b, session.id)) === 2)
 }
 
 const clients: Readonly<Record<string, (ports: readonly number[]) => AnyRedisClient>> = {
@@ -137,7 +144,7 @@ for (const [name, clientOf] of Object.entries(clients)) {
         await cluster.sessions.load?.(id)?.catch(() => {})
         // If an unconfirmed try has stored the value, the same value would be no change and get no receipt.
         const session = cluster.sessions.find(id)?.set('tries', ++tries)
-        const receipt = session && (await cluster.sessions.commit(session.set('n', n), { copies }))
+        const receipt = await (session && cluster.sessions.commit(session.set('n', n), { copies }))?.catch(() => {})
         return receipt?.outcome === 'met'
       }
       await until(isDone, 30_000)

@@ -162,3 +162,14 @@ test.serial('the cache is bounded', async t => {
   await new Promise(resolve => setImmediate(resolve))
   t.true(a.sessions.size <= 10)
 })
+
+test.serial('a session whose key was deleted is gone at once, also for a client that has just begun it', async t => {
+  const { admin, member } = await redisGroup(t)
+  const [a, b] = await Promise.all([member('a'), member('b')])
+  await until(() => b.members.length === 1)
+  const session = a.sessions.create({ deferred: true })
+  await a.users.login(session, 'ann')
+  await admin.del(await admin.keys('tl:{*'))
+  await b.sessions.load?.(session.id, [session.writeToken!])
+  t.is(b.sessions.find(session.id), undefined)
+})

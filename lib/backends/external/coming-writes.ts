@@ -6,23 +6,23 @@ import { decodeText, encodeText } from '../../channel/wire/text.js'
 import type { Dot } from '../../replication/model/stamp.js'
 import { writerIn, writerOf } from './write-name.js'
 
-/** The message is a session id. The receiver rejects it if it expects the database to have that session. */
+/** The message is a session id. The receiver rejects it while it is still writing that session. */
 const TOPIC = '~missing-session'
 /** A write that has not arrived after this is lost. */
 const COMING_MS = 60_000
 
 /**
- * Whether a write that a client has seen can still reach the database. If the database lacks the whole session, the write may be on its
- * way, or the session may have expired since. Only the member that made the write knows which.
+ * Whether a write that a client has seen can still reach the database. If the database lacks it, the write may be on its way. But it
+ * may also be lost, or the session may have expired or been deleted since. Only the member that made the write knows which.
  */
 export class ComingWrites {
   readonly #channel: Channel
   readonly #topic: Topic
 
-  /** `expects`: whether the database has a session or will get it, as far as this member knows. */
-  constructor(channel: Channel, expects: (id: string) => boolean) {
+  /** `isWriting`: whether a write of this member to a session is on its way to the database. */
+  constructor(channel: Channel, isWriting: (id: string) => boolean) {
     this.#channel = channel
-    this.#topic = channel.topic(TOPIC, { receive: id => (expects(decodeText(id)) ? 'rejected' : 'applied') }, false)
+    this.#topic = channel.topic(TOPIC, { receive: id => (isWriting(decodeText(id)) ? 'rejected' : 'applied') }, false)
   }
 
   /** Whether the write is recent, and another member of the group has made it. */
@@ -30,12 +30,11 @@ export class ComingWrites {
     return this.#channel.clusterTime() - dot.seq < COMING_MS && this.#writerOf(dot) !== undefined
   }
 
-  /** Asks the member that made the write. Calls `isOver` if it does not expect the database to have the session. */
-  ask(id: string, dot: Dot, isOver: () => void): void {
-    const writer = this.#writerOf(dot)
-    if (writer === undefined) return
+  /** Asks the members that made the writes. Calls `isOver` if none of them is still writing the session. */
+  ask(id: string, dots: readonly Dot[], isOver: () => void): void {
+    const to = [...new Set(dots.flatMap(dot => this.#writerOf(dot)?.id ?? []))]
     unlessStopped(() =>
-      this.#topic.send(encodeText(id), { to: [writer.id], ack: 'applied' }, ({ outcome }) => {
+      this.#topic.send(encodeText(id), { to, ack: 'applied' }, ({ outcome }) => {
         if (outcome === 'met') isOver()
       }),
     )

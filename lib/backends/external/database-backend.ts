@@ -25,10 +25,7 @@ export const CACHE_RULES: RulesOf<{ cachedSessions: number; tracking: boolean }>
   tracking: flag(true),
 }
 
-/** How many bytes of writes can wait for the database by default. */
-export const QUEUE_BYTES = 16_777_216
-
-interface DatabaseSettings extends Pick<DatabaseStoreDeps, 'open' | 'cachedSessions' | 'queueBytes'> {
+interface DatabaseSettings extends Pick<DatabaseStoreDeps, 'open' | 'cachedSessions'> {
   readonly readFormer: ReadFormer | undefined
   /** Whether the application has left the prefix or table at its default. */
   readonly isDefaultPlace?: boolean
@@ -84,11 +81,9 @@ export class DatabaseBackend implements SessionBackend {
         readFormer &&
         ((id, { text, ttlMs }) =>
           readFormer(id, text, { ...sessions, codec, ttlMs, wallMs: clock.wall(), clusterMs: channel.clusterTime() })),
-      // Otherwise writes wait until the database responds.
-      failsFast: sessions.onShortfall === 'throw',
       ackTimeoutMs,
       clusterMs: () => channel.clusterTime(),
-      coming: new ComingWrites(channel, id => this.#sessions.expects(id)),
+      coming: new ComingWrites(channel, id => this.#sessions.isWriting(id)),
       changed: replicated.emit,
       endedBefore,
       endedById,
@@ -121,10 +116,6 @@ export class DatabaseBackend implements SessionBackend {
 
   noteWrite(dot: Dot): void {
     this.#sessions.unnamed.add(dot)
-  }
-
-  hasQueued(id: string): boolean {
-    return this.#sessions.hasQueued(id)
   }
 
   outlastCaches(): Promise<void> | undefined {

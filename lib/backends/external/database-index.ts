@@ -37,19 +37,12 @@ export class DatabaseIndex implements SessionIndex {
   }
 
   scan(query: ScanQuery): Promise<Page<string>> {
-    const { activity, hasBacklog } = this.#store
-    return activity
-      .during(database => database.scan(query))
-      .then(
-        page => ({ ...page, isComplete: page.isComplete && !hasBacklog }),
-        () => NO_RESPONSE,
-      )
+    return this.#store.activity.during(database => database.scan(query)).catch(() => NO_RESPONSE)
   }
 
   byPrincipal(names: readonly string[]): Promise<Page<readonly SessionSummary[]>> {
-    const isComplete = !this.#store.hasBacklog
     return this.#store.loginsOf(names).then(
-      items => ({ items, isComplete }),
+      items => ({ items, isComplete: true }),
       () => NO_RESPONSE,
     )
   }

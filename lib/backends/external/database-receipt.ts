@@ -11,53 +11,39 @@ export class DatabaseReceipt {
   /** How many copies the writer waits for. */
   readonly wanted: number
   readonly timeoutMs: number
-  /** Whether the writer was promised that its write will be stored. Then it must not be given up. */
-  isPromised = false
-  /** Whether the writer has waited for the database in vain. */
-  isOverdue = false
+  /** Whether the database has the write, so that only its replicas are missing. */
+  isWritten = false
   readonly #clock: Clock
   readonly #settled: WriteOptions['settled']
   #timer: Timer | undefined
-  readonly #failsFast: boolean
   #isSettled = false
 
-  /** `failsFast`: a write that is not confirmed in time counts as lost. While `waitsOn` returns true, the time limit begins again. */
+  /** `isLimited`: a write that is not confirmed within `timeoutMs` counts as lost. Otherwise the database's timeouts end the wait. */
   constructor(
     clock: Clock,
     { ack = 'none', copies = 1, timeoutMs = 1_000, settled }: WriteOptions | undefined = {},
-    failsFast: boolean,
-    waitsOn: () => boolean,
+    isLimited: boolean,
   ) {
     this.#clock = clock
-    this.#failsFast = failsFast
     this.wanted = ack === 'none' ? 0 : copies === 'all' ? 1 : copies
     this.timeoutMs = timeoutMs
     this.#settled = settled
-    if (settled === undefined || this.wanted === 0) return
-    const wait = (): void => {
-      this.#timer = new TimeLimit(clock, timeoutMs + (this.wanted > 1 ? REPLICAS_MS : 0), () =>
-        waitsOn() ? wait() : this.unconfirmed(),
-      )
-    }
-    wait()
+    if (!isLimited || settled === undefined || this.wanted === 0) return
+    const limitMs = timeoutMs + (this.wanted > 1 ? REPLICAS_MS : 0)
+    this.#timer = new TimeLimit(clock, limitMs, () =>
+      this.isWritten ? this.#settle('unknown', 1) : this.#settle('unknown', 0, true),
+    )
   }
 
-  /** The write is in the queue. That is enough for a writer that waits for no copy. */
-  queued(): void {
-    if (this.wanted === 0) this.settle('met', 0)
+  /** The write is on its way. That is enough for a writer that waits for no copy. */
+  sent(): void {
+    if (this.wanted === 0) this.#settle('met', 0)
   }
 
-  /** The database has not responded. */
-  unconfirmed(): void {
-    this.isOverdue = this.wanted > 0
-    this.settle('unknown', 0, this.#failsFast)
-  }
-
-  /** `copies` have the write. `isLost`: nobody has, and nobody will. */
-  settle(outcome: SendReceipt['outcome'], copies: number, isLost = false): void {
+  /** `copies` have the write. `isLost`: the writer gets an error. */
+  #settle(outcome: SendReceipt['outcome'], copies: number, isLost = false): void {
     if (this.#isSettled) return
     this.#isSettled = true
-    this.isPromised = !isLost
     this.#timer?.cancel()
     this.#settled?.({ outcome, wanted: this.wanted, received: copies, applied: copies, faulty: [] }, isLost)
   }
@@ -66,10 +52,10 @@ export class DatabaseReceipt {
   stored(copies: number, afterMs = 0): void {
     this.#timer?.cancel()
     if (afterMs > 0) this.#clock.setTimer(afterMs, () => this.stored(copies))
-    else this.settle(copies >= this.wanted ? 'met' : 'short', copies)
+    else this.#settle(copies >= this.wanted ? 'met' : 'short', copies)
   }
 
   lost(): void {
-    this.settle('short', 0, true)
+    this.#settle('short', 0, true)
   }
 }

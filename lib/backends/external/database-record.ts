@@ -16,7 +16,6 @@ export interface DatabaseWrite {
   /** Which version this member had seen, and when it wrote; see `SessionChange.originOf`. */
   readonly origin: string
   readonly writes: AttributeWrites
-  readonly bytes: number
   readonly receipt: DatabaseReceipt
 }
 
@@ -125,15 +124,6 @@ export class DatabaseRecord implements SessionCopy {
     return this.expiresAtMs - nowMs <= lastMomentMs(this.intervalMs ?? 0)
   }
 
-  /**
-   * Whether the copy may be shown while the database does not respond: it was current when the outage began, or only this member
-   * has the session. Any other copy may be of a session that has ended.
-   */
-  survivesOutage(nowMs: number): boolean {
-    const endMs = Math.max(this.expiresAtMs, this.usedAtMs + (this.intervalMs ?? 0))
-    return this.version === '' || (this.#epoch !== 0 && nowMs < endMs)
-  }
-
   /** Call before a command whose response may make the copy current. */
   sent(epoch: number, atMs: number): Sent {
     return { epoch, marks: this.#marks, version: this.version, atMs }
@@ -157,7 +147,10 @@ export class DatabaseRecord implements SessionCopy {
   covers(dot: Dot): boolean {
     if (!isWriteTo(dot, this.storedId) && !isWriteTo(dot, this.id)) return true
     const seq = this.#writers.get(writerOf(dot))
-    return seq === undefined ? this.#writers.size >= WRITERS_MAX : seq >= dot.seq
+    if (seq !== undefined) return seq >= dot.seq
+    // Only later writers push one out of the database's list. Half of the list is enough, because their clocks differ a little.
+    const later = [...this.#writers.values()].filter(other => other > dot.seq)
+    return this.#writers.size >= WRITERS_MAX && later.length >= WRITERS_MAX / 2
   }
 
   write(write: DatabaseWrite, stamp: Stamp): void {

@@ -27,18 +27,17 @@ import { DatabaseReceipt } from './database-receipt.js'
 import type { DatabaseRecord, Sent } from './database-record.js'
 import { DatabaseWriter } from './database-writer.js'
 import type { FormerSession } from './former-session.js'
-import { MissedRenewals } from './missed-renewals.js'
 import { keyOf, SessionCache } from './session-cache.js'
 import { CONTINUED_MARK, type DatabaseDeps, type Reply, type SessionDatabase, TIMEOUT_MS } from './session-database.js'
 import { loginStamp } from './stored-session.js'
 import { UnnamedWrites } from './unnamed-writes.js'
 import { isWriteTo, originOf } from './write-name.js'
 
-/** How long a request waits for a write that its client has seen and that is still on its way to the database, if it can do without. */
-const CATCH_UP_MS = 250
 /** A timer of Node can run so much too early. */
 const EARLY_MS = 2
+/** The pauses between the reads of a request that waits for its client's write. */
 const FIRST_WAIT_MS = 5
+const WAIT_MAX_MS = 250
 const WATCH_MS = 1_000
 /** How long a watched copy is trusted. Nobody reads it, and there may be many. */
 const WATCHED_TRUST_MS = 30_000
@@ -46,8 +45,6 @@ const WATCHED_TRUST_MS = 30_000
 const CLOSE_MS = 2_000
 /** A session that is missing has expired if no more than this was left. */
 const EXPIRY_MS = 500
-/** How long the database remembers that a session has ended. */
-const ENDED_MS = 30_000
 
 /** What a DatabaseStore needs from outside. */
 export interface DatabaseStoreDeps {
@@ -57,11 +54,8 @@ export interface DatabaseStoreDeps {
   readonly readFormer: ((id: string, former: FormerSession) => AttributeWrites | undefined) | undefined
   /** Names this member in the database. */
   readonly writer: string
-  /** Number of sessions in the cache, and bytes of writes that can wait for the database. */
+  /** Number of sessions in the cache. */
   readonly cachedSessions: number
-  readonly queueBytes: number
-  /** Whether writes fail while the database does not respond. Otherwise they wait. */
-  readonly failsFast: boolean
   /** Only if the application has set it. */
   readonly ackTimeoutMs: number | undefined
   /** Milliseconds on the group's common clock. */
@@ -91,8 +85,6 @@ export class DatabaseStore implements RecordStore {
   readonly #deps: DatabaseStoreDeps
   readonly #cache: SessionCache
   readonly #writer: DatabaseWriter
-  readonly #missedRenewals: MissedRenewals
-  readonly #failsFast: boolean
   readonly #warnings = new Warnings()
   readonly #reads = new Map<string, Read>()
   /** Reads that do not count as an access. */
@@ -121,24 +113,9 @@ export class DatabaseStore implements RecordStore {
       untracked: () => {
         for (const record of this.#cache.all()) record.known = ''
       },
-      back: () => {
-        this.#writer?.resume()
-        deps.connected?.()
-      },
+      back: () => deps.connected?.(),
     })
-    this.#failsFast = deps.failsFast || this.database.lease !== undefined
-    this.#writer = new DatabaseWriter({
-      ...deps,
-      database: this.database,
-      cache: this.#cache,
-      failsFast: this.#failsFast,
-    })
-    this.#missedRenewals = new MissedRenewals(clock, deps.cachedSessions, (record, ageMs) =>
-      this.activity.during(async database => {
-        if ((await database.renew?.(record.storedId, record.known, ageMs))?.kind === 'found')
-          database.wasRead(record, true)
-      }),
-    )
+    this.#writer = new DatabaseWriter({ ...deps, database: this.database, cache: this.#cache })
     this.activity = new Activity({
       clock,
       database: this.database,
@@ -153,10 +130,6 @@ export class DatabaseStore implements RecordStore {
 
   get pending(): number {
     return this.#writer.pending
-  }
-
-  get hasBacklog(): boolean {
-    return this.#writer.hasBacklog
   }
 
   /** The sessions of a principal in the database and on their way to it. Changes that the database has not confirmed are applied. */
@@ -192,11 +165,9 @@ export class DatabaseStore implements RecordStore {
     return record.id !== id ? 'absent' : record.isCurrent(this.database.epoch) ? 'current' : 'stale'
   }
 
-  /** Whether the database will get a session from this member, or has confirmed it so recently that it must still know it or its end. */
-  expects(id: string): boolean {
-    const record = this.#cache.find(id)
-    if (record === undefined || record.isBusy) return record !== undefined
-    return this.#deps.clock.monotonic() < Math.min(record.expiresAtMs - EXPIRY_MS, record.checkedAtMs + ENDED_MS)
+  /** Whether a write of this member to a session, or its end, is on its way to the database. */
+  isWriting(id: string): boolean {
+    return this.#cache.find(id)?.isBusy === true || this.#writer.whenEnded(id) !== undefined
   }
 
   /** The key under which this member knows a session, or will know it. */
@@ -284,10 +255,10 @@ export class DatabaseStore implements RecordStore {
   invalidate(key: RecordKey, send?: WriteOptions, last?: AttributeWrites): IssuedDelta | undefined {
     const record = this.#cache.get(key)
     if (record === undefined) return undefined
-    const receipt = this.#beginWrite(record, send)
+    const receipt = this.#beginWrite(send)
     const stamp = this.#nextStamp(record.id)
     const issued = { key, dot: stamp, stamp, bytes: 0 }
-    if (this.#isRefused(0)) {
+    if (!this.database.isOpen) {
       receipt.lost()
       return issued
     }
@@ -295,7 +266,7 @@ export class DatabaseStore implements RecordStore {
     const why = bytes === undefined ? undefined : decodeText(bytes)
     const mark = last?.has(CONTINUED) === true ? CONTINUED_MARK : ''
     this.#writer.end(record, (why ?? 'unknown') + mark, receipt, this.#finalMs)
-    receipt.queued()
+    receipt.sent()
     this.#cache.end(record, 'local', why)
     return issued
   }
@@ -307,10 +278,6 @@ export class DatabaseStore implements RecordStore {
     return copies
   }
 
-  hasQueued(id: string): boolean {
-    return this.#writer.hasOverdue(id)
-  }
-
   touch(key: RecordKey): void {
     const record = this.#cache.get(key)
     if (record === undefined) return
@@ -318,7 +285,8 @@ export class DatabaseStore implements RecordStore {
     if (record.usedAtMs < record.renewAtMs) return
     record.renewAtMs = Number.POSITIVE_INFINITY
     void this.#read(record.id).then(outcome => {
-      if ((outcome === 'old' || outcome === 'busy') && !this.#isClosed) this.#missedRenewals.add(record)
+      // The next access tries again.
+      if (outcome === 'busy') record.renewAtMs = 0
     })
   }
 
@@ -339,7 +307,6 @@ export class DatabaseStore implements RecordStore {
         `This member has left, and ${product} has not confirmed the last changes of ${this.pending} sessions.`,
       )
     }
-    this.#missedRenewals.close()
     this.activity.close()
     this.#writer.close()
     this.database.close()
@@ -358,38 +325,32 @@ export class DatabaseStore implements RecordStore {
     return new Promise(resolve => {
       const settled: WriteOptions['settled'] = ({ applied }) => resolve(applied)
       const record = known ?? this.#cache.begin(id, clock.monotonic())
-      this.#writer.end(record, why, this.#beginWrite(record, { ...send, ack: 'applied', settled }, false))
+      this.#writer.end(record, why, this.#beginWrite({ ...send, ack: 'applied', settled }))
       if (known !== undefined) this.#cache.end(known, 'local', why)
     })
   }
 
   /** The default of `ackTimeoutMs` is meant for members. Without one of the application, the timeouts of the database end the wait. */
-  #beginWrite(record: DatabaseRecord, send: WriteOptions | undefined, failsFast = this.#failsFast): DatabaseReceipt {
+  #beginWrite(send: WriteOptions | undefined): DatabaseReceipt {
     const { clock, ackTimeoutMs } = this.#deps
-    const isLimited = ackTimeoutMs !== undefined || send?.hasOwnTimeout === true
     this.activity.use()
-    return new DatabaseReceipt(
-      clock,
-      send,
-      failsFast,
-      () => !isLimited && !this.#isClosed && !this.#writer.isHeld(record),
-    )
+    return new DatabaseReceipt(clock, send, ackTimeoutMs !== undefined || send?.hasOwnTimeout === true)
   }
 
   #write(record: DatabaseRecord, writes: AttributeWrites, send: WriteOptions | undefined): IssuedDelta {
     const bytes = checkSize(writes, record.attributes)
     const stamp = this.#nextStamp(record.id)
-    const receipt = this.#beginWrite(record, send)
-    if (this.#isRefused(bytes)) receipt.lost()
+    const receipt = this.#beginWrite(send)
+    if (!this.database.isOpen) receipt.lost()
     else {
       // The caller may use the memory of its values again.
       const copy = new Map([...writes].map(([name, value]) => [name, value && new Uint8Array(value)] as const))
       record.write(
-        { seq: stamp.seq, origin: `${Number(record.version)}:${stamp.wallMs}`, writes: copy, bytes, receipt },
+        { seq: stamp.seq, origin: `${Number(record.version)}:${stamp.wallMs}`, writes: copy, receipt },
         stamp,
       )
-      this.#writer.send(record, bytes)
-      receipt.queued()
+      this.#writer.send(record)
+      receipt.sent()
     }
     return { key: record.key, dot: stamp, stamp, bytes }
   }
@@ -398,10 +359,6 @@ export class DatabaseStore implements RecordStore {
     const issued = this.#write(record, writes, send)
     if (record.isBusy) this.#cache.add(record, 'local')
     return issued
-  }
-
-  #isRefused(bytes: number): boolean {
-    return (this.#failsFast && !this.database.isOpen) || !this.#writer.hasRoom(bytes)
   }
 
   #nextStamp(id: string): Stamp {
@@ -415,7 +372,8 @@ export class DatabaseStore implements RecordStore {
   #isTrusted(id: string, seen: readonly Dot[]): boolean {
     const { epoch, trustMs } = this.database
     const record = this.#cache.find(id)
-    if (record === undefined || !record.isCurrent(epoch) || record.id !== id) return false
+    // An unconfirmed write can still fail. A request that repeats it would change nothing, and so report a success.
+    if (record === undefined || !record.isCurrent(epoch) || record.isBusy || record.id !== id) return false
     const nowMs = this.#deps.clock.monotonic()
     if (nowMs >= record.checkedAtMs + trustMs || record.expiresSoon(nowMs)) return false
     for (const dot of seen) if (!record.covers(dot)) return false
@@ -423,38 +381,13 @@ export class DatabaseStore implements RecordStore {
     return true
   }
 
-  /**
-   * A request that can do with its copy does not wait until a slow read has failed. `needsNewRead`: a read that is running may have
-   * begun before the client's last write.
-   */
+  /** `needsNewRead`: a read that is running may have begun before the client's last write. */
   #load(id: string, seen: readonly SeenDot[], isAccess: boolean, needsNewRead = false): Promise<LoadOutcome> {
     const running = needsNewRead ? (isAccess ? this.#reads : this.#peeks).get(id)?.outcome : undefined
-    const loaded = running?.then(() => this.#readSeen(id, seen, isAccess)) ?? this.#readSeen(id, seen, isAccess)
-    const staleAfterMs = this.#survivesOutage(id) ? this.database.staleAfterMs : undefined
-    if (staleAfterMs === undefined) return loaded
-    return new Promise((resolve, reject) => {
-      const limit = new TimeLimit(this.#deps.clock, staleAfterMs, () => {
-        if (this.#survivesOutage(id) && this.#canServe(id, seen)) resolve('old')
-      })
-      loaded.then(resolve, reject).finally(() => limit.cancel())
-    })
+    return running?.then(() => this.#readSeen(id, seen, isAccess)) ?? this.#readSeen(id, seen, isAccess)
   }
 
-  #survivesOutage(id: string): boolean {
-    // The process may have been frozen while the read was running.
-    this.activity.use()
-    return (
-      this.database.lease === undefined && this.#cache.find(id)?.survivesOutage(this.#deps.clock.monotonic()) === true
-    )
-  }
-
-  /** Whether there is a copy with the writes that its client must see. */
-  #canServe(id: string, seen: readonly SeenDot[]): boolean {
-    const record = this.#cache.find(id)
-    return record !== undefined && seen.every(dot => dot.isDecisive !== true || record.covers(dot))
-  }
-
-  /** Reads until the session has the writes that its client has seen, for a limited time. */
+  /** Reads until the session has the writes that its client has seen, or their writers say that they will not come. */
   async #readSeen(id: string, seen: readonly SeenDot[], isAccess: boolean): Promise<LoadOutcome> {
     const { clock, coming } = this.#deps
     let limit: TimeLimit | undefined
@@ -463,19 +396,20 @@ export class DatabaseStore implements RecordStore {
     const reads = isAccess ? this.#reads : this.#peeks
     const noteOver = (): void => void Promise.resolve(reads.get(id)?.outcome).then(() => (isOver = true))
     try {
-      for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, CATCH_UP_MS)) {
+      for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, WAIT_MAX_MS)) {
         const wasOver = isOver
         const outcome = await this.#read(id, isAccess)
-        if (outcome === 'old' && !this.#canServe(id, seen)) return 'busy'
-        if (outcome !== 'here' && (outcome !== 'none' || wasOver)) return outcome
+        if (outcome !== 'here' && outcome !== 'none') return outcome
         const record = this.#cache.find(id)
         const missing = seen.filter(dot => isWriteTo(dot, id) && record?.covers(dot) !== true && coming.isPossible(dot))
         if (missing.length === 0) return outcome
-        if (limit === undefined && record === undefined) coming.ask(id, missing.reduce(later), noteOver)
+        if (wasOver && record === undefined) return outcome
+        // Without a lost login or logout, the session would belong to the wrong user.
+        if (wasOver && !missing.some(dot => dot.isDecisive)) return 'old'
+        if (limit === undefined) coming.ask(id, missing, noteOver)
         // The database may be slow only for the writer, so a request fails no sooner than the write does.
-        const canServe = this.#canServe(id, seen)
-        limit ??= new TimeLimit(clock, canServe ? CATCH_UP_MS : this.#timeoutMs)
-        if (limit.leftMs === 0) return canServe ? 'old' : 'busy'
+        limit ??= new TimeLimit(clock, this.#timeoutMs)
+        if (limit.leftMs === 0) return 'busy'
         await sleep(clock, waitMs)
       }
     } finally {
@@ -505,7 +439,8 @@ export class DatabaseStore implements RecordStore {
   }
 
   async #ask(id: string, isAccess: boolean, takesOver = true): Promise<LoadOutcome> {
-    if (this.#writer.isInvalidating(id)) return 'gone'
+    // A logout can still fail. Until then, a request that repeats it must not find the session missing.
+    while (this.#writer.whenEnded(id) !== undefined) await this.#writer.whenEnded(id)
     const { clock, readFormer } = this.#deps
     const { database } = this
     const known = this.#cache.find(id)
@@ -513,6 +448,7 @@ export class DatabaseStore implements RecordStore {
     const sent = known?.sent(epoch, atMs) ?? { epoch, atMs, marks: 0, version: '' }
     try {
       const reply = await database.read(known?.storedId ?? id, known?.known ?? '', isAccess)
+      if (this.#writer.whenEnded(id) !== undefined) return await this.#ask(id, isAccess)
       // The copy has ended or was evicted meanwhile. Only the database knows which, and its response has only the changes.
       if (known !== undefined && this.#cache.get(known.key) !== known) return await this.#ask(id, isAccess)
       if (known !== undefined) return this.#renewed(known, reply, sent, isAccess)
@@ -522,13 +458,13 @@ export class DatabaseStore implements RecordStore {
       // Another member may have taken the session over between the two requests.
       return writes === undefined ? await this.#ask(id, isAccess, false) : this.#takeOver(id, writes)
     } catch {
-      return this.#survivesOutage(id) ? 'old' : 'busy'
+      return 'busy'
     }
   }
 
   #found(id: string, reply: Reply, sent: Sent, isAccess: boolean): LoadOutcome {
     if (reply.kind === 'none') return 'none'
-    if (reply.kind !== 'found' || this.#writer.isInvalidating(id)) return 'gone'
+    if (reply.kind !== 'found') return 'gone'
     const copy = this.#cache.find(id)
     // An old copy may have followed the session to this id while the response was on its way.
     if (copy?.version && Number(copy.version) < Number(reply.version))
@@ -631,9 +567,4 @@ export class DatabaseStore implements RecordStore {
       this.#poll()
     })
   }
-}
-
-/** The number of a write is its time. */
-function later(one: Dot, other: Dot): Dot {
-  return other.seq > one.seq ? other : one
 }

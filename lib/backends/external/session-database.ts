@@ -95,8 +95,6 @@ export interface SessionDatabase {
   readonly epoch: number
   /** How long a copy is shown without asking again. A notice can always be lost. */
   readonly trustMs: number
-  /** How long a read waits if there is a copy that may be shown in an outage. Unset: until it fails. */
-  readonly staleAfterMs?: number
   /** Only if it has connections. They are open at first. While they are closed, there is no traffic and no {@link problem}. */
   readonly connection?: {
     /** Whether requests fail for lack of a connection. */
@@ -106,8 +104,8 @@ export interface SessionDatabase {
     close(): void
   }
   /**
-   * Only if members fetch the notices. A copy is then shown only if it was checked at most `ms` before the request, also in an
-   * outage. A logout is confirmed after that time, so it is final on every member. Writes do not wait for the end of an outage.
+   * Only if members fetch the notices. A copy is then shown only if it was checked at most `ms` before the request. A logout is
+   * confirmed after that time, so it is final on every member.
    */
   readonly lease?: {
     readonly ms: number
@@ -118,8 +116,6 @@ export interface SessionDatabase {
   claim?(group: string): Promise<OtherClaim | undefined>
   /** `known`: see {@link SessionChange.known}. */
   read(id: string, known: string, isAccess: boolean): Promise<Reply>
-  /** As {@link read}, for an access so long ago. Only if copies are shown in an outage. It never shortens a session, and creates none. */
-  renew?(id: string, known: string, ageMs: number): Promise<Reply>
   /** The reply to a read is in the copy now. If it was an access, the session must live on. */
   wasRead(copy: SessionCopy, isAccess: boolean): void
   write(change: SessionChange, copies: CopiesWanted): Promise<Written>

@@ -1,7 +1,7 @@
 import { InvalidOptionError } from '../../base/errors.js'
 import { resolve } from '../../base/options.js'
 import type { SessionHome } from '../../sessions/contract/session-backend.js'
-import { CACHE_RULES, DatabaseBackend, QUEUE_BYTES } from '../external/database-backend.js'
+import { CACHE_RULES, DatabaseBackend } from '../external/database-backend.js'
 import { readExpressSession } from '../external/former-session.js'
 import type { PostgresPool } from './pool.js'
 import { PostgresDatabase } from './postgres-database.js'
@@ -64,7 +64,6 @@ export function postgresHome(options: PostgresHomeOptions): SessionHome {
       new DatabaseBackend(context, {
         cachedSessions,
         isDefaultPlace: rest.table === undefined,
-        queueBytes: QUEUE_BYTES,
         readFormer: reads && readExpressSession,
         open: deps => new PostgresDatabase(deps, { pool, tables, tracking }),
       }),

@@ -20,7 +20,6 @@ import type { CommandPart, RedisClient } from './clients/redis-client.js'
 import type { FormerLayout } from './connect-redis.js'
 import { scanKeys } from './key-scan.js'
 import { nextId, type RedisLayout } from './layout.js'
-import { RESPONSE_MS } from './link/connection.js'
 import { ignoreRefusal } from './link/redis-errors.js'
 import { RedisLink, type RedisResponse } from './link/redis-link.js'
 import { CLAIM, END, READ, type ScriptCall, WRITE } from './scripts.js'
@@ -65,10 +64,6 @@ export class RedisDatabase implements SessionDatabase {
     this.ready = this.connection.ready
   }
 
-  get staleAfterMs(): number {
-    return this.connection.isSilent ? 0 : RESPONSE_MS
-  }
-
   get isOpen(): boolean {
     return this.connection.isOpen
   }
@@ -91,12 +86,6 @@ export class RedisDatabase implements SessionDatabase {
     return this.connection
       .run(this.#settings.layout.call(READ, id, [known, isAccess ? this.#time() : '']))
       .then(replyOf)
-  }
-
-  async renew(id: string, known: string, ageMs: number): Promise<Reply> {
-    return replyOf(
-      await this.connection.run(this.#settings.layout.call(READ, id, [known, this.#time(), String(Math.ceil(ageMs))])),
-    )
   }
 
   /** The script may have extended the lifetime of the session. If this fails, the next read or write tries again. */

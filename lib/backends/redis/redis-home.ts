@@ -1,8 +1,8 @@
 import { InvalidOptionError } from '../../base/errors.js'
-import { type RulesOf, resolve, text, wholeNumber } from '../../base/options.js'
+import { type RulesOf, resolve, text } from '../../base/options.js'
 import { warn } from '../../base/warnings.js'
 import type { SessionHome } from '../../sessions/contract/session-backend.js'
-import { CACHE_RULES, DatabaseBackend, QUEUE_BYTES } from '../external/database-backend.js'
+import { CACHE_RULES, DatabaseBackend } from '../external/database-backend.js'
 import { fromIoRedis, type IoRedis } from './clients/ioredis.js'
 import { fromNodeRedis, type NodeRedis } from './clients/node-redis.js'
 import type { AnyRedisClient, RedisClient } from './clients/redis-client.js'
@@ -30,8 +30,6 @@ export interface RedisHomeOptions {
    * also sees changes that servers in other languages made a moment before. Default: true. Always false with a Redis Cluster.
    */
   readonly tracking?: boolean
-  /** How many bytes of changes can wait while Redis does not respond. Above that, writes fail. Default: 16,777,216. */
-  readonly queueBytes?: number
 }
 
 const PREFIX = text('tl:', /^[^{}]{1,64}$/, '1 to 64 characters without { and }')
@@ -40,7 +38,6 @@ const RULES: RulesOf<Omit<Required<RedisHomeOptions>, 'client' | 'reads'>> = {
   prefix: PREFIX,
   fallbackPrefix: { ...PREFIX, fallback: '' },
   ...CACHE_RULES,
-  queueBytes: wholeNumber(QUEUE_BYTES, 65_536, 1_073_741_824),
 }
 
 /**

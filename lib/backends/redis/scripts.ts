@@ -40,14 +40,13 @@ local function ended(why)
 end
 
 -- Uses are only told after a tenth of the interval. So the database waits a tenth longer.
--- 'age' says how many milliseconds ago the use was, if it is reported late.
 -- A read goes on if the server refuses writes. A later access renews the session then.
-local function renew(now, always, age)
+local function renew(now, always)
   local call = always and redis.call or redis.pcall
   local life = redis.call('HMGET', key, '~maxInactive', '~endsAt')
   local idle = tonumber(life[1] or '')
   local ends = tonumber(life[2] or '')
-  local ttl = idle and math.max(1, idle * 1100 - (age or 0))
+  local ttl = idle and math.max(1, idle * 1100)
   if ends and (not ttl or ends - now < ttl) then ttl = ends - now end
   if not ttl then
     call('PERSIST', key)
@@ -119,7 +118,7 @@ export const READ: SessionScript = sessionScript(
   `
 local why = redis.call('HGET', key, '~end')
 if why then return ended(why) end
-if ARGV[2] ~= '' then renew(tonumber(ARGV[2]), false, tonumber(ARGV[3] or '')) end
+if ARGV[2] ~= '' then renew(tonumber(ARGV[2]), false) end
 return changes(ARGV[1], {})
 `,
 )
@@ -129,8 +128,8 @@ return changes(ARGV[1], {})
  * fields, the origins of the fields, the removed fields, then fields and values. How: `new` if the session may be missing, `first`
  * if it is written only then. A second key is the new key of the session, and then the new id comes before the fields.
  *
- * The origin of a field is `VERSION:TIME`: which version its writer had seen, and when it wrote. A write can arrive late after an
- * outage. It does not replace a value that its writer had not seen and that was written later.
+ * The origin of a field is `VERSION:TIME`: which version its writer had seen, and when it wrote. A write can arrive late over a
+ * stalled connection. It does not replace a value that its writer had not seen and that was written later.
  *
  * A write that comes a second time, because the response to the first was lost, changes nothing. It still sets a field, because
  * `WAIT` only counts what was written over its own connection.

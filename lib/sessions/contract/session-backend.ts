@@ -67,8 +67,6 @@ export interface SessionBackend {
   noteWrite?(dot: Dot): void
   /** Only with a database: resolves when no cache can lack the writes that the database has confirmed so far. Never rejects. */
   outlastCaches?(): Promise<void> | undefined
-  /** Whether the end of this session or a change of it is queued, because the database has not responded in time. */
-  hasQueued?(id: string): boolean
   /** Whether a record has been unused for too long. Undefined: its idle limit decides. `isPeek`: its load was no access. */
   hasExpired?(key: RecordKey, isPeek?: boolean): boolean | undefined
   /** Whether this member has a record only in a cache of partitions, which does not learn of accesses on other members. */

@@ -379,16 +379,4 @@ for (const name of Object.keys(MIDDLEWARE)) {
       t.is((await visit(group, b, '/', jar)).body, 'cid')
     },
   )
-
-  test.serial(`Redis, standalone, ${name}: a browser gets the cached session during an outage`, async t => {
-    const group = await EXTERNAL[0]!.start(t, { mode: 'standalone' })
-    const server = site(name, group.web[0])
-    const { jar } = await visit(group, server, '/login/ann')
-    await visit(group, server, '/', jar)
-    group.isolate(group.web[0])
-    for (const afterMs of [0, 3_000, 10_000]) {
-      await group.elapse(afterMs)
-      t.is((await visit(group, server, '/', jar)).body, 'ann')
-    }
-  })
 }

@@ -47,17 +47,13 @@ async function run(seed: number, hasLease: boolean): Promise<{ faults: string[];
     const startMs = nowMs()
     await all.load?.(known.id)
     const state = all.find(known.id)
-    // Only a database that sends notices lets a member show its copy in an outage.
-    const isExcused = !hasLease && outages.some(([who, atMs]) => who === name && atMs > startMs)
     const isDue = (atMs: number, afterMs: number): boolean => atMs > lostUntilMs && atMs + afterMs < startMs
-    if (!isExcused) {
-      checks++
-      if (state && isDue(known.endedAtMs ?? 0, hasLease ? 0 : TRUST_MS))
-        faults.push(`${name} shows a logout at ${startMs}`)
-      for (const [attribute, atMs] of state ? known.writes : [])
-        if (isDue(atMs, hasLease ? LEASE_MS : TRUST_MS) && !known.isEnding && state?.get(attribute) !== true)
-          faults.push(`${name} lacks ${attribute} at ${startMs}`)
-    }
+    checks++
+    if (state && isDue(known.endedAtMs ?? 0, hasLease ? 0 : TRUST_MS))
+      faults.push(`${name} shows a logout at ${startMs}`)
+    for (const [attribute, atMs] of state ? known.writes : [])
+      if (isDue(atMs, hasLease ? LEASE_MS : TRUST_MS) && !known.isEnding && state?.get(attribute) !== true)
+        faults.push(`${name} lacks ${attribute} at ${startMs}`)
     const sentMs = nowMs()
     if (state && below(200) === 0) {
       known.isEnding = true
@@ -69,15 +65,11 @@ async function run(seed: number, hasLease: boolean): Promise<{ faults: string[];
     }
   }
 
-  /** Who is cut off, and until when. */
-  const outages: [string, number][] = []
   async function hinder(): Promise<void> {
     for (; nowMs() < endMs; await sleep(clock, 3_000)) {
       const [name = '', ms] = [NAMES[below(3)], below(1_500)]
-      if (below(5) > 0) {
-        outages.push([name, nowMs() + ms])
-        database.cutOff.add(name)
-      } else database.replicate()
+      if (below(5) > 0) database.cutOff.add(name)
+      else database.replicate()
       await sleep(clock, ms)
       if (database.cutOff.delete(name)) continue
       database.failOver()

@@ -1,4 +1,4 @@
-import { CACHE_RULES, DatabaseBackend, QUEUE_BYTES } from '../../../lib/backends/external/database-backend.js'
+import { CACHE_RULES, DatabaseBackend } from '../../../lib/backends/external/database-backend.js'
 import {
   type DatabaseDeps,
   DatabaseUnavailableError,
@@ -49,6 +49,8 @@ export class MemoryDatabase {
   /** By member, how much later it gets replies and notices. */
   readonly lagsMs: Map<string, number> = new Map()
   stalledUntilMs = 0
+  /** Holds up writes and logouts, but no reads. `fails`: they never arrive. */
+  slowWrites: { readonly ms: number; readonly fails?: boolean } | undefined
   readonly #world: World
   readonly #connections = new Set<{ notice(id: string, version: number | undefined): void; reset(): void }>()
   #rows = new Map<string, Row>()
@@ -70,6 +72,12 @@ export class MemoryDatabase {
     for (const { reset } of this.#connections) reset()
   }
 
+  /** Deletes all sessions, as an operator would. */
+  clear(): void {
+    for (const id of this.#rows.keys()) for (const { notice } of this.#connections) notice(id, undefined)
+    this.#rows.clear()
+  }
+
   /** The value of an attribute in a session that exists. */
   attribute(id: string, name: string): Uint8Array | undefined {
     return this.#row(id)?.attributes.get(name)
@@ -77,7 +85,7 @@ export class MemoryDatabase {
 
   /** The option `sessions.home` of a member. */
   home(member: string, cachedSessions: number = CACHE_RULES.cachedSessions.fallback): SessionHome {
-    const settings = { cachedSessions, queueBytes: QUEUE_BYTES, readFormer: undefined }
+    const settings = { cachedSessions, readFormer: undefined }
     return { open: context => new DatabaseBackend(context, { ...settings, open: deps => this.#connect(member, deps) }) }
   }
 
@@ -118,6 +126,12 @@ export class MemoryDatabase {
       if (epoch !== before) throw new DatabaseUnavailableError('the connection is lost')
       return result
     }
+    const write = async (run: () => Written): Promise<Written> => {
+      const { slowWrites } = this
+      if (slowWrites !== undefined) await sleep(clock, slowWrites.ms)
+      if (slowWrites?.fails === true) throw new DatabaseUnavailableError('it does not answer')
+      return await ask(run)
+    }
     const poll = async (startMs: number): Promise<void> => {
       const count = await ask(() => log.length)
       for (const entry of log.slice(0, count)) deps.changed(...entry)
@@ -146,9 +160,9 @@ export class MemoryDatabase {
       }),
       read: (id, known, isAccess) => ask(() => this.#read(id, known, isAccess)),
       wasRead() {},
-      write: change => ask((): Written => [this.#write(change, deps.writer)]),
+      write: change => write(() => [this.#write(change, deps.writer)]),
       end: (id, why) =>
-        ask((): Written => {
+        write(() => {
           const row = this.#row(id)
           const reply = row?.reply ?? this.#end(id, { kind: 'ended', why })
           return [row === undefined ? { kind: 'none' } : reply]

@@ -42,10 +42,11 @@ export class Connection {
   #socket: ClientSocket | undefined
   /** The attempt that has opened `#socket`. */
   #current: AbortController | undefined
-  /** What commands fail with. A refused login is a refusal, so that no writer believes that its change only waits. */
+  /** What commands fail with. A refused login is a refusal, which no command waits out. */
   #error: Error | undefined = new DatabaseUnavailableError('there is no connection yet')
   #refusal: string | undefined
   readonly #latch = new Latch()
+  readonly #recovery = new Latch()
   #holdLimit: Timer | undefined
   /** For the next attempt or the next probe. */
   #timer: Timer | undefined
@@ -67,6 +68,11 @@ export class Connection {
     return this.#latch.released
   }
 
+  /** As {@link waiting}, but it also outlasts failed attempts, so that a short restart of the server fails no request. */
+  get recovery(): Promise<void> | undefined {
+    return this.#recovery.released
+  }
+
   /** Why commands fail at once. Undefined: they are sent, or wait. */
   get problem(): string | undefined {
     return this.waiting === undefined ? this.#error?.message : undefined
@@ -79,10 +85,6 @@ export class Connection {
 
   get isOpen(): boolean {
     return this.#error === undefined
-  }
-
-  get isSilent(): boolean {
-    return !this.isOpen && this.#socket !== undefined
   }
 
   /** Changes with each reconnect. */
@@ -212,7 +214,10 @@ export class Connection {
     this.#keep(other => other !== failed)
     // Commands wait for one attempt, so a socket that was only closed fails no request.
     if (this.isOpen) this.#hold(this.#deps.timeoutMs)
-    else if (failed !== this.#current && this.#attempts.length === 0) this.#release()
+    else if (failed !== this.#current && this.#attempts.length === 0) {
+      if (error instanceof DatabaseRefusedError) this.#release()
+      else this.#latch.release()
+    }
     this.#after(Math.min(RETRY_STEP_MS * this.#failures++, RETRY_MAX_MS), () => void this.#attempt())
     this.#down(error)
   }
@@ -234,15 +239,18 @@ export class Connection {
 
   #hold(timeoutMs: number): void {
     this.#latch.hold()
+    this.#recovery.hold()
     this.#holdLimit = new TimeLimit(this.#deps.clock, timeoutMs, () => {
+      const hasFailed = this.waiting === undefined
       this.#release()
-      this.#down(new DatabaseUnavailableError('it does not answer'))
+      if (!hasFailed) this.#down(new DatabaseUnavailableError('it does not answer'))
     })
   }
 
   #release(): void {
     this.#holdLimit?.cancel()
     this.#latch.release()
+    this.#recovery.release()
   }
 
   #after(delayMs: number, run: () => void): void {

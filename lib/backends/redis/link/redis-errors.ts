@@ -6,8 +6,6 @@ const PASSING = /^(CLUSTERDOWN|MOVED|ASK)\b/
 const SLOT_MOVES = /^TRYAGAIN\b|non local key/
 /** Replies after which the connection is of no use any more. Redis 6 puts other text before an error in a script. */
 const UNUSABLE = /(^| -)(READONLY|LOADING|MASTERDOWN|BUSY|UNBLOCKED)\b/
-/** The key has another type, or a script cannot handle its data. */
-const FINAL = /WRONGTYPE|^ERR (?!.* -[A-Z]{3})(?!.*(ACL|can't)).*user_script/
 const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^MOVED /, 'A Redis Cluster needs a client for clusters'],
   [/cluster support disabled|unknown command .SENTINEL/i, 'This server needs another kind of client'],
@@ -23,7 +21,7 @@ export function redisErrorOf(error: unknown): Error {
     .replace(/the '.*' key/s, 'a key')
     .replace(/\S*\{.*\}\S*/s, 'a key')
   const isRefusal = REPLY.test(text) && !PASSING.test(text) && !SLOT_MOVES.test(text) && !UNUSABLE.test(text)
-  return isRefusal ? new DatabaseRefusedError(text, FINAL.test(text)) : new DatabaseUnavailableError(text)
+  return isRefusal ? new DatabaseRefusedError(text) : new DatabaseUnavailableError(text)
 }
 
 /** Whether a new connection should replace the one that got this error. After a failover it reaches the new primary. */

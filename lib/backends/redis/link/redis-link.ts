@@ -100,15 +100,12 @@ export class RedisLink {
 
   /** Whether any server responds, or is still waited for. */
   get isOpen(): boolean {
-    return this.#discovering !== undefined || this.#connections.all.some(({ problem }) => problem === undefined)
+    if (this.#discovering !== undefined) return true
+    return this.#connections.all.some(({ isOpen, recovery }) => isOpen || recovery !== undefined)
   }
 
   get isDown(): boolean {
     return this.#outage !== undefined
-  }
-
-  get isSilent(): boolean {
-    return this.#connections.all.some(({ isSilent }) => isSilent)
   }
 
   /** Why some or all sessions cannot be read or written. */
@@ -206,9 +203,11 @@ export class RedisLink {
       if (this.#isClosed) throw new DatabaseUnavailableError('the connection was closed')
       if (endpoint === undefined) throw new DatabaseUnavailableError('the primary is unknown')
       const connection = connections.to(endpoint)
-      const { socket, waiting } = connection
-      if (waiting !== undefined) {
-        await waiting
+      const { socket, recovery } = connection
+      if (recovery !== undefined) {
+        await recovery
+        // A failover may have replaced the server to which a redirect has led.
+        if (!connection.isOpen) target = undefined
         continue
       }
       try {

@@ -5,7 +5,6 @@ import { Connection, PING } from './connection.js'
 import { ignoreRefusal, redisErrorOf } from './redis-errors.js'
 
 const INVALIDATE = '__redis__:invalidate'
-const OUTAGE_MS = 1_000
 const RETRY_FIRST_MS = 500
 const RETRY_MAX_MS = 30_000
 
@@ -80,19 +79,6 @@ export class Tracking {
   }
 
   #failed(commands: Connection, error: Error): void {
-    const { clock, invalid } = this.#deps
-    // If only the feed is lost, this is no outage. Then no copy may be shown in a later one, because it may have changed.
-    const check = (): void => {
-      if (this.epoch === 0)
-        commands
-          .send(PING)
-          .catch(ignoreRefusal)
-          .then(
-            () => invalid(undefined),
-            () => {},
-          )
-    }
-    if (this.epoch !== 0) clock.setTimer(OUTAGE_MS, check)
     this.#end()
     if (error instanceof DatabaseRefusedError) this.#startLater(commands, error)
   }
