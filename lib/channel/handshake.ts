@@ -61,6 +61,7 @@ export function judgeHello(context: HandshakeContext, hello: Hello, nowMs: numbe
     clusterTime: clock.time(nowMs),
     clockSettled: clock.settled,
     known: knownTo(hello, table),
+    ...(hello.listedPort !== undefined && { confirmsGuess: true }),
   }
 }
 

@@ -366,8 +366,9 @@ for (const [how, options, ofFinder] of [
   test(`a member on one of the next ports is found with ${how}`, async t => {
     const start = loopbackGroup(t)
     const port = await freePorts(2)
-    await start('a', { ...options, receiver: { port: port + 1 }, membership: { service: 'static' } })
-    const finder = await start('b', { ...ofFinder, membership: { service: 'static', members: [`127.0.0.1:${port}`] } })
+    const membership = { service: 'static', members: [`127.0.0.1:${port}`] } as const
+    await start('a', { ...options, receiver: { port: port + 1 }, membership })
+    const finder = await start('b', { ...ofFinder, membership })
     await until(() => finder.members.length === 1)
     t.deepEqual(refusedBy(finder), {})
   })

@@ -1,10 +1,14 @@
 import type { Clock, Endpoint } from '../../base/runtime/runtime.js'
 import { TimeLimit } from '../../base/runtime/time-limit.js'
 import type { DialResult } from '../membership/dial-book.js'
+import type { Hello } from '../wire/messages.js'
 import { type DialContext, OutgoingConnection } from './outgoing-connection.js'
 
 /** One byte short of the header of a TLS record, so a member that encrypts waits. To any other it is the length of too large a frame. */
 const PARTIAL_TLS_HEADER = Uint8Array.of(0x16, 3, 1, 0)
+
+/** A member that ignores the guess may belong to a separate deployment with the same keys. */
+const UNCONFIRMED: DialResult = { kind: 'refused', reason: 'group', detail: 'another group' }
 
 /** Shakes hands at addresses that nobody has listed. They may belong to another group, so neither end reports a failure. */
 export class Guesses {
@@ -53,11 +57,16 @@ export class Guesses {
   }
 
   #greet(endpoint: Endpoint, listedPort: number, settled: (result: DialResult) => void): void {
-    const context = { ...this.#context, hello: () => ({ ...this.#context.hello('probe'), listedPort }) }
+    const hello = (): Hello => {
+      const usual = this.#context.hello('probe')
+      // The other end would try to join a caller that may own sessions.
+      return { ...usual, member: { ...usual.member, isGuest: true }, listedPort }
+    }
+    const context = { ...this.#context, hello }
     const connection = new OutgoingConnection(context, endpoint, 'probe', context.dialTimeoutMs, result => {
       if (!this.#open.delete(connection)) return
       if (result.kind === 'welcome') connection.end()
-      settled(result)
+      settled(result.kind === 'welcome' && result.welcome.confirmsGuess !== true ? UNCONFIRMED : result)
     })
     this.#open.add(connection)
   }

@@ -52,6 +52,8 @@ export interface Welcome {
   readonly clockSettled: boolean
   /** All members that the sender knows. `absent` ones are taken for dead. */
   readonly known: readonly { readonly member: Member; readonly absent: boolean }[]
+  /** The sender belongs to those who list `Hello.listedPort`. */
+  readonly confirmsGuess?: boolean
 }
 
 /** Why a handshake was refused. */

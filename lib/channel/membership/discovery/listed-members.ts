@@ -73,7 +73,7 @@ export class ListedMembers implements Discovery {
 }
 
 /**
- * Whether a member belongs to those who list `port`. One that has its own port and lists only others is of a separate deployment,
+ * Whether a member belongs to those who list `port`. One that has another port and does not list this one is of a separate deployment,
  * even if that has the same group and secret.
  */
 export function mayHaveMovedFrom(
@@ -82,7 +82,7 @@ export function mayHaveMovedFrom(
   { members, dns = [] }: { readonly members: readonly string[]; readonly dns?: string | readonly string[] },
 ): boolean {
   const listed = [members, dns].flat().flatMap(text => parseAddress(text)?.port ?? [])
-  return port === ownPort || listed.length === 0 || listed.includes(port)
+  return port === ownPort || listed.includes(port)
 }
 
 function nameText({ host, port }: Name): string {
