@@ -77,15 +77,13 @@ test('a script finds a moved server, and exits although a program on another of 
   const port = await freePorts(3)
   const program = createServer(socket => socket.on('error', () => {}).resume()).listen(port + 1, '127.0.0.1')
   t.teardown(() => program.close())
-  const reached = once(program, 'connection')
-  const server = await createCluster({ ...ALONE, name: 'web', receiver: { address: '127.0.0.1', port: port + 2 } })
+  const membership = { service: 'static', members: [`127.0.0.1:${port}`] } as const
+  const receiver = { address: '127.0.0.1', port: port + 2 }
+  const server = await createCluster({ ...ALONE, name: 'web', membership, receiver })
   t.teardown(() => server.leave())
+  const reached = once(program, 'connection')
   // The timeout is longer than `runScript` waits.
-  const options = {
-    ...ALONE,
-    membership: { service: 'static', members: [`127.0.0.1:${port}`] },
-    sender: { timeout: 120_000 },
-  }
+  const options = { ...ALONE, membership, sender: { timeout: 120_000 } }
   const script = `console.log((await createCluster(${JSON.stringify(options)})).members[0]?.name)`
   t.deepEqual(await runScript(script, { TRIBELINE_MODE: 'client' }), { stdout: 'web\n', stderr: '' })
   await reached
