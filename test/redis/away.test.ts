@@ -1,4 +1,4 @@
-import { setTimeout as delay } from 'node:timers/promises'
+import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
 import type { Session } from '../../lib/index.js'
 import { until } from '../helpers/loopback-cluster.js'
@@ -47,6 +47,20 @@ for (const client of PACKAGES) {
     const results = Promise.all([look(a, read), change(a, written, 2), begin(a, { n: 3 }).then(id => look(a, id))])
     gate.open()
     t.deepEqual(await results, [1, 'met', 3])
+  })
+
+  test.serial(`${client}: a write outlasts a short outage, also if it comes just as the socket ends`, async t => {
+    const { gate, member } = await redisGroup(t)
+    const a = await member('a', { client })
+    for (let turns = 0; turns < 5; turns++) {
+      await begin(a, { n: 1 })
+      gate.shut()
+      for (let n = 0; n < turns; n++) await nextTurn()
+      const written = t.notThrowsAsync(begin(a, { n: 2 }), `after ${turns} turns`)
+      await until(() => a.stats().database?.problem !== undefined)
+      gate.open()
+      await written
+    }
   })
 }
 

@@ -33,7 +33,7 @@ interface IoRedisOptions extends ServerAddress, Timeouts {
 export interface IoRedis {
   readonly isCluster: boolean
   readonly options: IoRedisOptions
-  readonly stream: { unref(): void }
+  readonly stream: { readonly writable: boolean; unref(): void }
   readonly startupNodes: readonly unknown[]
   on(event: string, listener: (...values: never[]) => void): unknown
   duplicate(first: object, second?: object): IoRedis
@@ -148,13 +148,18 @@ function endpointOf(name: string, make: () => IoRedis | Promise<IoRedis>): Endpo
     signal.throwIfAborted()
     signal.addEventListener('abort', () => redis.disconnect())
     redis.on('error', lost)
-    redis.on('end', () => lost(new Error('the connection was closed')))
+    const closed = (): void => lost(new Error('the connection was closed'))
+    redis.on('end', closed)
     await redis.connect()
     redis.stream.unref()
     return {
       host: redis.options.host,
-      // Early versions recognize a command only in lower case.
-      send: ([name, ...args]) => redis.callBuffer(String(name).toLowerCase(), ...args),
+      send([name, ...args]) {
+        // `ioredis` refuses commands a moment before it reports the end. They are repeated only if the socket is known to be lost.
+        if (!redis.stream.writable) closed()
+        // Early versions recognize a command only in lower case.
+        return redis.callBuffer(String(name).toLowerCase(), ...args)
+      },
       subscribe(channel, listener) {
         redis.on('messageBuffer', (_channel: Buffer, keys: Buffer[] | null) => listener(keys))
         return redis.subscribe(channel)
