@@ -125,6 +125,42 @@ export function unstoredLogouts(test: Register, setUp: SetUp): void {
   }
 }
 
+/** Checks a request that has loaded its session before a logout, which then fails. */
+export function overlappedLogouts(test: Register, setUp: Pick<EmbeddedSetUp, 'name' | 'start'>): void {
+  for (const path of ['/logout', '/?cart=jam']) {
+    for (const [when, delayMs] of Object.entries({ before: 0, during: 1_000, after: 4_000 })) {
+      test(`${setUp.name}: ${path} ${when} a logout that fails gets no success`, async t => {
+        const group = await setUp.start(t)
+        let midway: (() => unknown) | undefined
+        for (const { name, serve } of frontEnds) {
+          const port = await serve(t, group.web[0], () => midway?.())
+          const browser = new Browser(port)
+          group.database!.slowWrites = undefined
+          await group.settled(cartAt(browser, port, '/?cart=tea'))
+          group.database!.slowWrites = { ms: 2_000, fails: true }
+          const hold = async (path: string, ms: number) => {
+            const [arrived, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+            midway = () => {
+              arrived.resolve()
+              return released.promise
+            }
+            const result = cartAt(new Browser(port, browser.cookies), port, path)
+            await group.settled(arrived.promise)
+            return () => {
+              group.clockOf(group.web[0]).setTimer(ms, released.resolve)
+              return result
+            }
+          }
+          const requests = [await hold('/logout', 500), await hold(path, delayMs)]
+          midway = undefined
+          for (const result of await group.settled(Promise.all(requests.map(release => release()))))
+            t.regex(result, /^(50[03]|broken)$/, name)
+        }
+      })
+    }
+  }
+}
+
 /** Checks every way to log out while the writes to a database hang and then fail. With `ackTimeoutMs`, the response comes first. */
 export function failedLogouts(test: Register, setUp: Pick<EmbeddedSetUp, 'name' | 'start'>): void {
   for (const [way, shops] of Object.entries(SHOPS)) {

@@ -9,7 +9,12 @@ import type { Freshness } from '../../replication/repair/stall-fence.js'
 import type { ReplicaScope, ScopeStats } from '../../replication/replica-scope.js'
 import { AbsentIds } from '../../sessions/contract/absent-ids.js'
 import type { CompositeStore } from '../../sessions/contract/composite-store.js'
-import type { BackendContext, SessionBackend, SessionState } from '../../sessions/contract/session-backend.js'
+import type {
+  BackendContext,
+  SessionBackend,
+  SessionState,
+  WriteWait,
+} from '../../sessions/contract/session-backend.js'
 import type { Topology } from '../../sessions/contract/topology.js'
 import { idIn, PUBLIC_ID } from '../../sessions/session/session.js'
 import { ComingWrites } from './coming-writes.js'
@@ -85,6 +90,7 @@ export class DatabaseBackend implements SessionBackend {
       clusterMs: () => channel.clusterTime(),
       coming: new ComingWrites(channel, id => this.#sessions.isWriting(id)),
       changed: replicated.emit,
+      endFailed: id => this.#absent.delete(id),
       endedBefore,
       endedById,
     })
@@ -106,8 +112,16 @@ export class DatabaseBackend implements SessionBackend {
     this.ready = Promise.all([replicated.scope.ready, opened]).then(() => this.#claim?.checkStart())
   }
 
-  load(id: string, seen: readonly Dot[], isPeek = false, isUncached = false): Promise<SessionState> | undefined {
-    return this.#sessions.load(id, seen, !isPeek, isUncached)?.then(outcome => this.#absent.loaded(id, outcome))
+  load(
+    id: string,
+    seen: readonly Dot[],
+    isPeek = false,
+    isUncached = false,
+    wait?: WriteWait,
+  ): Promise<SessionState> | undefined {
+    return this.#sessions
+      .load({ id, seen, isAccess: !isPeek, wait }, isUncached)
+      ?.then(outcome => this.#absent.loaded(id, outcome))
   }
 
   peek(id: string): Promise<SessionState> {

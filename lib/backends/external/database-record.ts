@@ -16,6 +16,7 @@ export interface DatabaseWrite {
   /** Which version this member had seen, and when it wrote; see `SessionChange.originOf`. */
   readonly origin: string
   readonly writes: AttributeWrites
+  readonly bytes: number
   readonly receipt: DatabaseReceipt
 }
 

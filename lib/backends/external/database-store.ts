@@ -13,7 +13,7 @@ import type {
 } from '../../replication/model/record-store.js'
 import type { Dot, SeenDot, Stamp } from '../../replication/model/stamp.js'
 import type { LoadOutcome } from '../../sessions/contract/absent-ids.js'
-import type { SessionState } from '../../sessions/contract/session-backend.js'
+import type { SessionState, WriteWait } from '../../sessions/contract/session-backend.js'
 import type { SessionSummary } from '../../sessions/contract/session-index.js'
 import { checkSize } from '../../sessions/contract/size-limits.js'
 import { LOGIN, PRINCIPAL } from '../../sessions/session/principal.js'
@@ -38,6 +38,8 @@ const EARLY_MS = 2
 /** The pauses between the reads of a request that waits for its client's write. */
 const FIRST_WAIT_MS = 5
 const WAIT_MAX_MS = 250
+/** How many requests can wait for their client's write, and how many reads for a database that has fallen behind. */
+const WAITING_MAX = 4_096
 const WATCH_MS = 1_000
 /** How long a watched copy is trusted. Nobody reads it, and there may be many. */
 const WATCHED_TRUST_MS = 30_000
@@ -62,11 +64,21 @@ export interface DatabaseStoreDeps {
   clusterMs(): number
   readonly coming: ComingWrites
   changed(change: RecordChange): void
+  /** The database has not confirmed the end of a session, so the session may go on. */
+  endFailed(id: string): void
   /** There is a new connection. */
   connected?(): void
   /** See `BackendContext`. */
   readonly endedBefore?: ((key: RecordKey, attributes: AttributeWrites) => void) | undefined
   readonly endedById?: ((id: string) => void) | undefined
+}
+
+/** What a load needs; see `SessionBackend.load`. */
+interface Load {
+  readonly id: string
+  readonly seen: readonly SeenDot[]
+  readonly isAccess: boolean
+  readonly wait: WriteWait | undefined
 }
 
 /** A request to the database that others can share. */
@@ -95,6 +107,8 @@ export class DatabaseStore implements RecordStore {
   #seq = 0
   /** The time of the last write. It never steps back, because the database compares it. */
   #wallMs = 0
+  /** How many loads wait for a write. */
+  #waiting = 0
   #isWatching = false
   #isClosed = false
 
@@ -180,13 +194,14 @@ export class DatabaseStore implements RecordStore {
   }
 
   /** Brings a session here; see `SessionBackend.load`. A current copy needs no request to the database. */
-  load(id: string, seen: readonly SeenDot[], isAccess = true, isUncached = false): Promise<LoadOutcome> | undefined {
+  load(load: Load, isUncached: boolean): Promise<LoadOutcome> | undefined {
+    const { id, seen } = load
     this.activity.use()
-    if (isUncached || this.unnamed.areMissing(id, this.#cache.find(id))) return this.#load(id, seen, isAccess, true)
-    if (!this.#isTrusted(id, seen)) return this.#load(id, seen, isAccess)
+    if (isUncached || this.unnamed.areMissing(id, this.#cache.find(id))) return this.#load(load, true)
+    if (!this.#isTrusted(id, seen)) return this.#load(load)
     return this.database.lease?.renew()?.then(
-      () => (this.#isTrusted(id, seen) ? 'here' : this.#load(id, seen, isAccess)),
-      () => this.#load(id, seen, isAccess),
+      () => (this.#isTrusted(id, seen) ? 'here' : this.#load(load)),
+      () => this.#load(load),
     )
   }
 
@@ -254,7 +269,7 @@ export class DatabaseStore implements RecordStore {
 
   invalidate(key: RecordKey, send?: WriteOptions, last?: AttributeWrites): IssuedDelta | undefined {
     const record = this.#cache.get(key)
-    if (record === undefined) return undefined
+    if (record === undefined) return send?.settled && this.#repeatEnd(key, send)
     const receipt = this.#beginWrite(send)
     const stamp = this.#nextStamp(record.id)
     const issued = { key, dot: stamp, stamp, bytes: 0 }
@@ -318,6 +333,17 @@ export class DatabaseStore implements RecordStore {
     return lease === undefined ? 0 : lease.ms + EARLY_MS
   }
 
+  /** A second logout must not succeed while the first one can still fail. */
+  #repeatEnd(key: RecordKey, send: WriteOptions): IssuedDelta | undefined {
+    const end = this.#writer.endOf(key)
+    if (end === undefined) return undefined
+    const receipt = this.#beginWrite(send)
+    end.others.push(receipt)
+    receipt.sent()
+    const stamp = this.#nextStamp([...end.ids].at(-1) ?? '')
+    return { key, dot: stamp, stamp, bytes: 0 }
+  }
+
   #end(id: string, why: string, send?: WriteOptions): Promise<number> {
     const { clock } = this.#deps
     const known = this.#cache.find(id)
@@ -341,15 +367,15 @@ export class DatabaseStore implements RecordStore {
     const bytes = checkSize(writes, record.attributes)
     const stamp = this.#nextStamp(record.id)
     const receipt = this.#beginWrite(send)
-    if (!this.database.isOpen) receipt.lost()
+    if (!this.database.isOpen || !this.#writer.hasRoom(bytes)) receipt.lost()
     else {
       // The caller may use the memory of its values again.
       const copy = new Map([...writes].map(([name, value]) => [name, value && new Uint8Array(value)] as const))
       record.write(
-        { seq: stamp.seq, origin: `${Number(record.version)}:${stamp.wallMs}`, writes: copy, receipt },
+        { seq: stamp.seq, origin: `${Number(record.version)}:${stamp.wallMs}`, writes: copy, bytes, receipt },
         stamp,
       )
-      this.#writer.send(record)
+      this.#writer.send(record, bytes)
       receipt.sent()
     }
     return { key: record.key, dot: stamp, stamp, bytes }
@@ -382,13 +408,13 @@ export class DatabaseStore implements RecordStore {
   }
 
   /** `needsNewRead`: a read that is running may have begun before the client's last write. */
-  #load(id: string, seen: readonly SeenDot[], isAccess: boolean, needsNewRead = false): Promise<LoadOutcome> {
-    const running = needsNewRead ? (isAccess ? this.#reads : this.#peeks).get(id)?.outcome : undefined
-    return running?.then(() => this.#readSeen(id, seen, isAccess)) ?? this.#readSeen(id, seen, isAccess)
+  #load(load: Load, needsNewRead = false): Promise<LoadOutcome> {
+    const running = needsNewRead ? (load.isAccess ? this.#reads : this.#peeks).get(load.id)?.outcome : undefined
+    return running?.then(() => this.#readSeen(load)) ?? this.#readSeen(load)
   }
 
   /** Reads until the session has the writes that its client has seen, or their writers say that they will not come. */
-  async #readSeen(id: string, seen: readonly SeenDot[], isAccess: boolean): Promise<LoadOutcome> {
+  async #readSeen({ id, seen, isAccess, wait }: Load): Promise<LoadOutcome> {
     const { clock, coming } = this.#deps
     let limit: TimeLimit | undefined
     let isOver = false
@@ -405,14 +431,22 @@ export class DatabaseStore implements RecordStore {
         if (missing.length === 0) return outcome
         if (wasOver && record === undefined) return outcome
         // Without a lost login or logout, the session would belong to the wrong user.
-        if (wasOver && !missing.some(dot => dot.isDecisive)) return 'old'
-        if (limit === undefined) coming.ask(id, missing, noteOver)
-        // The database may be slow only for the writer, so a request fails no sooner than the write does.
-        limit ??= new TimeLimit(clock, this.#timeoutMs)
-        if (limit.leftMs === 0) return 'busy'
-        await sleep(clock, waitMs)
+        const mayBeOld = record !== undefined && !missing.some(dot => dot.isDecisive)
+        if (wasOver && mayBeOld) return 'old'
+        const catchUpMs = mayBeOld ? wait?.catchUpMs : undefined
+        const late = catchUpMs === undefined ? 'busy' : 'old'
+        if (limit === undefined) {
+          if (catchUpMs === 0 || this.#waiting >= WAITING_MAX) return late
+          coming.ask(id, missing, noteOver)
+          this.#waiting++
+          // The database may be slow only for the writer, so by default a request fails no sooner than the write does.
+          limit = new TimeLimit(clock, catchUpMs ?? this.#timeoutMs)
+        }
+        if (limit.leftMs === 0 || wait?.client.isGone === true) return late
+        await sleep(clock, Math.min(waitMs, limit.leftMs))
       }
     } finally {
+      if (limit !== undefined) this.#waiting--
       limit?.cancel()
     }
   }
@@ -427,6 +461,8 @@ export class DatabaseStore implements RecordStore {
       const isOld = startMs - running.startMs > (this.database.lease?.ms ?? this.database.trustMs)
       return isOld ? running.outcome.then(() => this.#read(id, isAccess)) : running.outcome
     }
+    const oldest = reads.size < WAITING_MAX ? undefined : reads.values().next().value
+    if (oldest !== undefined && startMs - oldest.startMs > this.#timeoutMs) return Promise.resolve('busy')
     this.#missed.delete(id)
     const outcome = this.activity
       .during(() => this.#ask(id, isAccess))

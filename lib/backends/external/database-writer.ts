@@ -13,12 +13,20 @@ import {
   type SessionDatabase,
 } from './session-database.js'
 
+/** How many bytes of writes can wait for the database. With `ack: 'none'`, nothing else holds up their writers. */
+const UNCONFIRMED_BYTES_MAX = 16_777_216
+/** What a write needs besides its values, in bytes. */
+const OVERHEAD = 200
+
 /** A logout on its way to the database. */
 interface Invalidation {
+  readonly key: RecordKey
   /** The id that the database has, and those that the session got later. */
   readonly ids: Set<string>
   readonly why: string
   readonly receipt: DatabaseReceipt
+  /** Those of the writes that it has replaced, and of repeated logouts. They fail if the session goes on. */
+  readonly others: DatabaseReceipt[]
   /** Only if another session continues this one: call it if this one had ended for good before. */
   readonly endedBefore: (() => void) | undefined
   /** Resolves when the database has the end, or has failed. */
@@ -29,6 +37,7 @@ interface DatabaseWriterDeps {
   readonly clock: Clock
   readonly database: SessionDatabase
   readonly cache: SessionCache
+  endFailed(id: string): void
   readonly endedBefore?: ((key: RecordKey, attributes: AttributeWrites) => void) | undefined
 }
 
@@ -43,6 +52,7 @@ export class DatabaseWriter {
   readonly #invalidations = new Map<string, Invalidation>()
   /** Batches that are written and wait for replicas. */
   #copying = 0
+  #unconfirmedBytes = 0
 
   constructor(deps: DatabaseWriterDeps) {
     this.#deps = deps
@@ -63,13 +73,23 @@ export class DatabaseWriter {
     return new Set(this.#invalidations.keys())
   }
 
+  hasRoom(bytes: number): boolean {
+    return this.#unconfirmedBytes + bytes + OVERHEAD <= UNCONFIRMED_BYTES_MAX
+  }
+
   /** Only if the session was ended here, and the database has not responded yet. Never rejects. */
   whenEnded(id: string): Promise<void> | undefined {
     return this.#invalidations.get(id)?.done
   }
 
+  /** The end of a session that is on its way. A receipt that is added to `others` gets its result. */
+  endOf(key: RecordKey): Pick<Invalidation, 'ids' | 'others'> | undefined {
+    return this.#invalidations.values().find(one => one.key === key)
+  }
+
   /** Call when the session has a new write. It is sent at the end of this turn, together with others of the same turn. */
-  send(record: DatabaseRecord): void {
+  send(record: DatabaseRecord, bytes: number): void {
+    this.#unconfirmedBytes += bytes + OVERHEAD
     if (this.#running.has(record)) return
     this.#running.add(record)
     this.#deps.clock.next(() => void this.#pump(record))
@@ -80,14 +100,14 @@ export class DatabaseWriter {
    * database has the end.
    */
   end(record: DatabaseRecord, why: string, receipt: DatabaseReceipt, afterMs = 0): void {
-    this.drop(record)
+    const others = this.#take(record)
     const ids = new Set([record.storedId, record.id])
     const { key, attributes, version } = record
     // Without a version, the database may not have the session yet.
     const isChecked = why.endsWith(CONTINUED_MARK) && version !== ''
     const endedBefore = isChecked ? () => this.#deps.endedBefore?.(key, attributes) : undefined
     const { promise: done, resolve } = Promise.withResolvers<void>()
-    const invalidation = { ids, why, receipt, endedBefore, done }
+    const invalidation = { key, ids, why, receipt, others, endedBefore, done }
     for (const id of ids) this.#invalidations.set(id, invalidation)
     void this.#end(invalidation, afterMs).then(resolve)
   }
@@ -126,6 +146,7 @@ export class DatabaseWriter {
       }
       const before = [record.id, record.storedId]
       cache.changed(record, record.confirm(reply, sent, true, clock.monotonic()), 'remote', before)
+      this.#forget(batch)
       if (copies === undefined) for (const { receipt } of batch) receipt.stored(1)
       else void this.#count(batch, copies)
     } catch (error) {
@@ -155,19 +176,22 @@ export class DatabaseWriter {
     }
     const before = [record.id, record.storedId]
     const failed = [...record.sending, ...(isUnavailable ? record.waiting.splice(0) : [])]
+    this.#forget(failed)
     cache.changed(record, record.rollBack(), 'remote', before)
     for (const { receipt } of failed) receipt.lost()
   }
 
   async #end(invalidation: Invalidation, afterMs: number): Promise<void> {
-    const { receipt } = invalidation
+    const { ids, receipt, others } = invalidation
     try {
-      receipt.stored(await this.#endId(invalidation, [...invalidation.ids][0] ?? ''), afterMs)
+      const copies = await this.#endId(invalidation, [...ids][0] ?? '')
+      for (const one of others) one.stored(copies >= receipt.wanted ? one.wanted : copies, afterMs)
+      receipt.stored(copies, afterMs)
     } catch {
-      receipt.lost()
+      for (const id of ids) this.#deps.endFailed(id)
+      for (const one of [...others, receipt]) one.lost()
     }
-    for (const one of invalidation.ids)
-      if (this.#invalidations.get(one) === invalidation) this.#invalidations.delete(one)
+    for (const id of ids) if (this.#invalidations.get(id) === invalidation) this.#invalidations.delete(id)
   }
 
   /** Follows the session to its new ids. Resolves to the number of servers that have its end. */
@@ -191,13 +215,23 @@ export class DatabaseWriter {
 
   /** Call when a session has ended. Nobody needs its writes any more. `isLost`: their writers get an error. */
   drop(record: DatabaseRecord, isLost = false): void {
-    const batch = [...record.sending, ...record.waiting]
-    record.sending = []
-    record.waiting = []
-    for (const { receipt } of batch) {
+    for (const receipt of this.#take(record)) {
       if (isLost) receipt.lost()
       else receipt.stored(receipt.wanted)
     }
+  }
+
+  /** Removes the unconfirmed writes of a session, and returns their receipts. */
+  #take(record: DatabaseRecord): DatabaseReceipt[] {
+    const batch = [...record.sending, ...record.waiting]
+    record.sending = []
+    record.waiting = []
+    this.#forget(batch)
+    return batch.map(({ receipt }) => receipt)
+  }
+
+  #forget(batch: readonly DatabaseWrite[]): void {
+    for (const { bytes } of batch) this.#unconfirmedBytes -= bytes + OVERHEAD
   }
 }
 

@@ -20,6 +20,10 @@ export class AbsentIds {
     this.#ids.set(id, '')
   }
 
+  delete(id: string): void {
+    this.#ids.delete(id)
+  }
+
   /** Notes the result of a load, and returns it as a state. `key`: the record in the store that has this id. */
   loaded(id: string, outcome: LoadOutcome, key?: RecordKey): SessionState {
     if (outcome === 'gone' || outcome === 'none') {

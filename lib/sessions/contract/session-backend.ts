@@ -23,6 +23,14 @@ import type { Topology } from './topology.js'
  */
 export type SessionState = 'current' | 'stale' | 'absent' | 'unavailable'
 
+/** How a request waits if the database lacks a write of its client. */
+export interface WriteWait {
+  /** After this time the session is served as stale. Undefined: the load fails after the database's timeout. */
+  readonly catchUpMs: number | undefined
+  /** The wait ends when the client has hung up. */
+  readonly client: { readonly isGone: boolean }
+}
+
 /**
  * Where the sessions are stored. Sessions, users, HTTP and administration know a backend only through this contract.
  * `test/conformance/backend-suite.ts` checks it for each set-up.
@@ -56,7 +64,13 @@ export interface SessionBackend {
    * result holds for this client only, because it depends on `seen`. Undefined: there is nothing to wait for, and `stateOf` has
    * the result. `isUncached`: a copy in the cache of a database does not count. Never rejects.
    */
-  load(id: string, seen: readonly SeenDot[], isPeek?: boolean, isUncached?: boolean): Promise<SessionState> | undefined
+  load(
+    id: string,
+    seen: readonly SeenDot[],
+    isPeek?: boolean,
+    isUncached?: boolean,
+    wait?: WriteWait,
+  ): Promise<SessionState> | undefined
   /** Whether this member owns the session and has these writes. Then `load` has nothing to do. */
   isCurrent?(id: string, seen: readonly Dot[]): boolean
   /** As `load`, but it is no access, so the session does not live longer. */

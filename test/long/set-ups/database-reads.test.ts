@@ -1,9 +1,15 @@
+import { get } from 'node:http'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { WRITERS_MAX } from '../../../lib/backends/external/database-record.js'
-import type { ClusterOptions } from '../../../lib/index.js'
-import { Browser } from '../../conformance/adapter-suite.js'
+import type { Cluster, ClusterOptions } from '../../../lib/index.js'
+import { sessionOf } from '../../../lib/web/http/express-session.js'
+import { SessionHttpStats } from '../../../lib/web/http/requests/session-http-stats.js'
+import { Browser, secret } from '../../conformance/adapter-suite.js'
+import { adapters } from '../../conformance/adapters.js'
+import { serveDropIn } from '../../conformance/drop-in.js'
 import { cartAt, frontEnds } from '../../conformance/front-ends.js'
-import { libraries } from '../../conformance/session-libraries.js'
+import { type Bag, libraries } from '../../conformance/session-libraries.js'
 import { EXTERNAL } from '../../conformance/set-ups.js'
 
 const stores = frontEnds.filter(front => libraries.some(({ name }) => name === front.name))
@@ -25,7 +31,7 @@ async function visitor(t: ExecutionContext, setUp: (typeof EXTERNAL)[number], op
     const startMs = group.nowMs()
     return [await visit(port), Math.floor((group.nowMs() - startMs) / 1_000)]
   }
-  return { group, database: group.database!, a, b, visit, timed }
+  return { group, database: group.database!, a, b, browser, visit, timed }
 }
 
 for (const setUp of EXTERNAL) {
@@ -42,6 +48,98 @@ for (const setUp of EXTERNAL) {
       t.is(await visit(b), 'new')
     })
   }
+
+  for (const catchUpMs of [0, 300, 7_000]) {
+    test.serial(`${setUp.name}: with catchUpMs ${catchUpMs}, a request is served as stale after that time`, async t => {
+      const group = await setUp.start(t, EARLY)
+      const [store] = libraries as [(typeof libraries)[number]]
+      const shops = [
+        (cluster: Cluster) =>
+          serveDropIn(t, { cluster, catchUpMs }, (req, bag) => fill(req.url, bag, sessionOf(req).stale) ?? bag),
+        (cluster: Cluster) => store.serve(t, cluster, async (...args) => fill(...args), {}, {}, { cluster, catchUpMs }),
+      ]
+      let wasStale = false
+      const fill = (url: string, bag: Bag, isStale: boolean, _current?: unknown): undefined => {
+        if (url !== '/') bag.cart = url.slice(1)
+        wasStale = isStale
+      }
+      for (const serve of shops) {
+        const [a, b] = [await serve(group.web[0]), await serve(group.web[1])]
+        const browser = new Browser(a)
+        group.database!.slowWrites = undefined
+        await group.settled(cartAt(browser, a, '/old'))
+        await group.elapse(200)
+        group.database!.slowWrites = { ms: 30_000 }
+        await group.settled(cartAt(browser, a, '/new'))
+        let tookMs = 0
+        const startMs = group.nowMs()
+        const cart = await group.settled(cartAt(browser, b).finally(() => (tookMs = group.nowMs() - startMs)))
+        t.deepEqual([cart, wasStale], ['old', true])
+        t.true(tookMs >= catchUpMs && tookMs < 2 * catchUpMs + 1_000, `${tookMs} ms`)
+      }
+    })
+  }
+
+  test.serial(`${setUp.name}: a client that hangs up stops waiting for its write`, async t => {
+    const { group, database, a, browser, visit } = await visitor(t, setUp, EARLY)
+    const stats = new SessionHttpStats()
+    const port = await adapters[0]!.serve(t, { cluster: group.web[1], secret, stats }, () => 'served')
+    database.slowWrites = { ms: 30_000 }
+    await visit(a, '/?cart=new')
+    const cookie = [...browser.cookies].map(pair => pair.join('=')).join('; ')
+    const request = get({ host: '127.0.0.1', port, headers: { ...browser.headers, cookie } }).on('error', () => {})
+    const reached = async (count: 'waits' | 'unavailable'): Promise<void> => {
+      const endMs = group.nowMs() + 10_000
+      while (stats[count] === 0 && group.nowMs() < endMs) await group.settled(nextTurn())
+      t.is(stats[count], 1, count)
+    }
+    await reached('waits')
+    const startMs = group.nowMs()
+    request.destroy()
+    await reached('unavailable')
+    t.true(group.nowMs() - startMs < 2_000)
+  })
+
+  test.serial(`${setUp.name}: at most 4,096 loads wait for a write`, async t => {
+    const group = await setUp.start(t, EARLY)
+    const [a, b] = group.web
+    for (let round = 0; round < 2; round++) {
+      group.database!.slowWrites = { ms: 1_000 }
+      const session = a.sessions.create({ deferred: true }).set('n', 1)
+      void a.sessions.commit(session)
+      const loads = Array.from({ length: 4_100 }, () => b.sessions.load?.(session.id, [session.writeToken!]))
+      const results = await group.settled(Promise.allSettled(loads))
+      t.is(results.filter(({ status }) => status === 'fulfilled').length, 4_096)
+    }
+  })
+
+  test.serial(`${setUp.name}: reads do not pile up behind a database that has fallen behind`, async t => {
+    const group = await setUp.start(t)
+    const load = async (id: string) => await group.web[0].sessions.load?.(id)
+    group.stall(8_000)
+    const loads = Promise.all(Array.from({ length: 5_000 }, (_, n) => load(`visitor${n}`)))
+    await group.elapse(6_000)
+    await t.throwsAsync(group.settled(load('late')), { code: 'SESSION_UNAVAILABLE' })
+    await group.settled(loads)
+    await t.notThrowsAsync(group.settled(load('later')))
+  })
+
+  test.serial(`${setUp.name}: at most 16 MiB of writes wait for the database, however they end`, async t => {
+    const group = await setUp.start(t, EARLY)
+    const { sessions } = group.web[0]
+    const large = new Uint8Array(1_000_000)
+    for (const end of ['stored', 'failed', 'logged out', 'stored']) {
+      group.database!.slowWrites = undefined
+      const views = Array.from({ length: 20 }, () => sessions.create({ attributes: [['n', 1]] }))
+      await group.elapse(200)
+      group.database!.slowWrites = { ms: 1_000, fails: end === 'failed' }
+      const commits = views.map(view => sessions.commit(view.set('large', large)))
+      const results = await group.settled(Promise.allSettled(commits))
+      t.is(results.filter(({ status }) => status === 'fulfilled').length, 16, end)
+      if (end === 'logged out') for (const view of views) void view.invalidate()
+      await group.elapse(2_000)
+    }
+  })
 
   test.serial(`${setUp.name}: no request waits for a write that the database has lost`, async t => {
     const { database, a, b, visit, timed } = await visitor(t, setUp)

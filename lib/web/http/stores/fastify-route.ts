@@ -40,7 +40,7 @@ export async function routeCookie(app: FastifyInstance, options: RouteCookieOpti
     const client = new NodeRequest(raw, request.originalUrl, () => request.protocol === 'https')
     carryOut(gate.admit(client), reply.raw, next, admitted => {
       route(gate, client, reply.raw, admitted, () => outcomeOf(request, reply.raw.headersSent))
-      withClientWrites(admitted.tokens, raw, next)
+      withClientWrites(admitted, raw, next)
     })
   })
 

@@ -42,7 +42,7 @@ export function routeCookie(options: RouteCookieOptions): Middleware {
           isDecisive: isRegenerated === true || id === undefined || written?.has(id) !== true,
         }
       })
-      return withClientWrites(admitted.tokens, ctx.req, next)
+      return withClientWrites(admitted, ctx.req, next)
     })
   }
 }

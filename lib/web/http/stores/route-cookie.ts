@@ -48,7 +48,7 @@ export function routeCookie(options: RouteCookieOptions): SessionHandler {
         isDecisive: !req.session || viewOf(req.session)?.isNew === true,
       }))
       gate.reportMove(gate.read(req.headers.cookie), req)
-      withClientWrites(admitted.tokens, req, next)
+      withClientWrites(admitted, req, next)
     })
   }
 }

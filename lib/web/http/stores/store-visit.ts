@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { processWide } from '../../../base/library-copies.js'
+import type { WriteWait } from '../../../sessions/contract/session-backend.js'
 import type { Session } from '../../../sessions/session/session.js'
 
 /** How a request has got its session; see `StoreGuards.arrive`. */
@@ -43,6 +44,8 @@ export interface StoreVisit {
   isRouted?: boolean
   /** Tokens that name the client's last writes. */
   tokens?: readonly string[]
+  /** How a load waits for these writes. */
+  wait?: WriteWait
   /** Whether this member lacks one of these writes. */
   isStale?: boolean
   /** Set when the headers are made. The rest of the response waits for its result after each write. Never rejects. */
@@ -66,8 +69,12 @@ const calling = processWide('store-visit.calling', () => new AsyncLocalStorage<S
  * Calls `next`, and lets the stores know the client's last writes. Session libraries do not pass the request to the store.
  * Without `tokens` that is left out, because there is nothing to tell.
  */
-export function withClientWrites<T>(tokens: readonly string[] | undefined, req: object, next: () => T): T {
-  return tokens === undefined ? next() : calling.run(Object.assign(visitOf(req), { tokens }), next)
+export function withClientWrites<T>(
+  { tokens, wait }: Pick<StoreVisit, 'tokens' | 'wait'>,
+  req: object,
+  next: () => T,
+): T {
+  return tokens === undefined ? next() : calling.run(Object.assign(visitOf(req), { tokens, wait }), next)
 }
 
 /** The request that calls the store, if {@link withClientWrites} has named its writes. */

@@ -1,4 +1,5 @@
 import { SessionUnavailableError } from '../../../../base/errors.js'
+import type { WriteWait } from '../../../../sessions/contract/session-backend.js'
 import type { Session } from '../../../../sessions/session/session.js'
 import type { SeenCookies } from '../../cookies/seen-cookie.js'
 import type { ClientConnection } from '../../cookies/session-cookie.js'
@@ -35,6 +36,8 @@ export interface Admitted {
   readonly loaded?: Session | undefined
   /** The client's last writes, if a store still has to load the session with them. */
   readonly tokens?: readonly string[]
+  /** How that load waits for them. */
+  readonly wait?: WriteWait
   /** Whether it runs even if its client has hung up. A logout must not get lost because it has waited in the request queue. */
   readonly outlivesClient?: true
 }

@@ -4,6 +4,7 @@ import type { RequestQueue } from '../../../../base/load/request-queue.js'
 import { pauseConnection } from '../../../../base/load/waiting-request.js'
 import { NodeClock, steadyMs } from '../../../../base/runtime/node-clock.js'
 import type { EndTrace } from '../../../../base/trace.js'
+import type { WriteWait } from '../../../../sessions/contract/session-backend.js'
 import { traceLoad } from '../../../../sessions/session/diagnostics.js'
 import type { Session } from '../../../../sessions/session/session.js'
 import { UNNAMED } from '../../../../sessions/session/write-token.js'
@@ -32,6 +33,7 @@ interface WaitsDeps {
   readonly cookie: SessionCookie
   readonly routeCookie: string | undefined
   readonly readYourWrites: ReadYourWrites | undefined
+  readonly catchUpMs: number | undefined
   readonly stats: SessionHttpStats
   /** Whether this member is not ready, because running members reject it. */
   isRejected(): boolean
@@ -133,19 +135,19 @@ export class RequestWaits {
   }
 
   #load(client: Client, seen: SeenCookies, admitted: Admitted): Admission | Promise<Admission> {
-    const { sessions, cookie, loader, routeCookie } = this.#deps
+    const { sessions, cookie, loader, routeCookie, catchUpMs } = this.#deps
     if (sessions.hasAllLocally) return admitted
     if (sessions.isOut) return this.unavailable()
     const header = client.header('cookie')
     if (header === undefined) return admitted
-    if (loader === 'store') return { tokens: this.#tokens(client, seen), ...admitted }
+    if (loader === 'store') return { tokens: this.#tokens(client, seen), wait: { client, catchUpMs }, ...admitted }
     const ids = cookie.ids(header, routeCookie)
     // If the secret of this member is wrong, so are the keys with which it checks cookies.
     if (ids.length === 0 && this.#deps.isRejected() && cookiesIn(header, `${cookie.name}=`).length > 0)
       return this.unavailable()
     const loaded = ids.length === 1 ? this.#ownSession(ids[0] as string, seen) : undefined
     if (loaded !== undefined) return { loaded, ...admitted }
-    return this.#loadIds(ids, this.#tokens(client, seen), admitted, LOADS_MAX)
+    return this.#loadIds(ids, this.#tokens(client, seen), { client, catchUpMs }, admitted, LOADS_MAX)
   }
 
   #tokens(client: Client, seen: SeenCookies): readonly string[] {
@@ -162,6 +164,7 @@ export class RequestWaits {
   #loadIds(
     ids: readonly string[],
     tokens: readonly string[],
+    wait: WriteWait,
     admitted: Admitted,
     loadsLeft: number,
   ): Admission | Promise<Admission> {
@@ -173,9 +176,11 @@ export class RequestWaits {
         return { loaded, ...admitted, isStale }
       }
       if (!ids.some(id => this.#deps.sessions.isUnknown(id))) return admitted
-      return loadsLeft > 1 ? this.#loadIds(ids, tokens, admitted, loadsLeft - 1) : this.unavailable()
+      return loadsLeft > 1 ? this.#loadIds(ids, tokens, wait, admitted, loadsLeft - 1) : this.unavailable()
     }
-    const loads = ids.map(id => this.#deps.sessions.manager.load?.(id, tokens)).filter(load => load !== undefined)
+    const loads = ids
+      .map(id => this.#deps.sessions.manager.loadFor(id, tokens, wait))
+      .filter(load => load !== undefined)
     if (loads.length === 0) return open(admitted.isStale)
     this.#deps.stats.waits++
     const beganMs = steadyMs()
