@@ -7,7 +7,7 @@ import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
 import { Browser, type Register, secret } from './adapter-suite.js'
 import { adapters } from './adapters.js'
 import { call, type Handler, serveDropIn, serveWith } from './drop-in.js'
-import { cartAt, frontEnds } from './front-ends.js'
+import { cartAt, type FrontEnd, frontEnds } from './front-ends.js'
 import { applications, onExpress } from './passport-apps.js'
 import { type Bag, libraries } from './session-libraries.js'
 import type { EmbeddedSetUp, Group, SetUp } from './set-ups.js'
@@ -125,6 +125,18 @@ export function unstoredLogouts(test: Register, setUp: SetUp): void {
   }
 }
 
+/** Our middleware looks for the session only when the handler asks for it. */
+const LATE_READER: Pick<FrontEnd, 'name' | 'serve'> = {
+  name: 'a handler that reads its session late',
+  serve: (t, cluster, midway) =>
+    adapters[0]!.serve(t, { cluster, secret, onError: () => {} }, async visit => {
+      await midway?.()
+      if (visit.url === '/logout') visit.end()
+      else visit.session.cart = visit.url
+      return 'done'
+    }),
+}
+
 /** Checks a request that has loaded its session before a logout, which then fails. */
 export function overlappedLogouts(test: Register, setUp: Pick<EmbeddedSetUp, 'name' | 'start'>): void {
   for (const path of ['/logout', '/?cart=jam']) {
@@ -132,7 +144,7 @@ export function overlappedLogouts(test: Register, setUp: Pick<EmbeddedSetUp, 'na
       test(`${setUp.name}: ${path} ${when} a logout that fails gets no success`, async t => {
         const group = await setUp.start(t)
         let midway: (() => unknown) | undefined
-        for (const { name, serve } of frontEnds) {
+        for (const { name, serve } of [...frontEnds, LATE_READER]) {
           const port = await serve(t, group.web[0], () => midway?.())
           const browser = new Browser(port)
           group.database!.slowWrites = undefined
