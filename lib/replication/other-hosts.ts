@@ -16,6 +16,12 @@ export interface FolderQuestion {
   readonly origins: readonly MemberId[]
 }
 
+/** The last time that a database lay unused until it was old, and was then used. It knows nothing of that time. */
+export interface Pause {
+  readonly fromMs: number
+  readonly untilMs: number
+}
+
 /** What a member responds to a {@link FolderQuestion}. */
 export interface HostReport {
   readonly name: string
@@ -25,12 +31,15 @@ export interface HostReport {
   readonly unusedAtMs?: number | undefined
   /** Whether it is reading a database that it uses. */
   readonly isReading?: boolean
+  /** Whether it runs without its database, which it could not read yet. */
+  readonly isUnread?: boolean
+  readonly pause?: Pause | undefined
   /** Undefined until it has a copy. */
   readonly history?: CopyHistory | undefined
 }
 
 /** How far the storage of this member is with its own database. */
-export interface OwnFolder extends Pick<HostReport, 'unusedAtMs' | 'isReading'> {
+export interface OwnFolder extends Pick<HostReport, 'unusedAtMs' | 'isReading' | 'pause'> {
   /** What the start waits for before it reads the database, as the end of a sentence. */
   readonly waitsFor?: string | undefined
 }
@@ -39,6 +48,8 @@ interface OtherHostsDeps {
   readonly clock: Clock
   readonly channel: Pick<Channel, 'rpc' | 'hosts' | 'group'>
   copy(): PersistedCopy
+  /** See `Readiness.searched`. */
+  searched(forMs: number): void
 }
 
 /**
@@ -61,8 +72,15 @@ export class OtherHosts {
 
   ownReport({ writer, origins }: FolderQuestion): HostReport {
     const copy = this.#deps.copy()
-    const { unusedAtMs, isReading = false } = this.own
-    return { name: copy.name, folder: copy.folder.id, unusedAtMs, isReading, history: copy.historyOf(writer, origins) }
+    const { unusedAtMs, isReading = false, pause } = this.own
+    const isUnread = copy.awaited.lacksOwnDisk
+    const history = copy.historyOf(writer, origins)
+    return { name: copy.name, folder: copy.folder.id, unusedAtMs, isReading, isUnread, pause, history }
+  }
+
+  /** Call after asking in vain for so long, so that the member does not look for peers all over again before it is ready. */
+  searched(forMs: number): void {
+    this.#deps.searched(forMs)
   }
 
   /** The reports of the members that store sessions. Never rejects. */
@@ -79,7 +97,10 @@ export class OtherHosts {
       const sinceMs = this.#refusesSinceMs.getOrInsert(member.id, clock.monotonic())
       // An earlier release always serves from its folder, and discards any old one.
       if (clock.monotonic() - sinceMs >= REFUSED_MS)
-        reports.push({ name: member.name, history: { hasWrites: true, remembersWriter: false, beganAtMs: 0 } })
+        reports.push({
+          name: member.name,
+          history: { hasWrites: true, hasMetWriter: true, remembersWriter: false, beganAtMs: 0 },
+        })
     }
     return reports
   }

@@ -98,12 +98,12 @@ export class StoredWrites {
     const hasFailed = (id: MemberId): boolean =>
       isSilent(id) || faulty.some(({ member, reason }) => member.id === id && reason !== 'deferred')
     const others = copy.awaited.withOwnDisk.filter(({ id, name }) => isOwner(name) && !hasFailed(id))
-    const stores = others.map(({ id }) => this.#storeSoon(id))
-    if (persistence !== undefined && isOwner(copy.name)) stores.push(this.#storeSoon(HERE))
-    const all = Promise.all(stores)
-    if (awaitsEach) await inTime(clock, all, CONFIRM_MS)
-    const isAny = all.then(results => results.includes(true) || !results.includes(false))
-    return await Promise.race([isAny, ...stores.map(async store => (await store) === true || (await isAny))])
+    const own = persistence !== undefined && isOwner(copy.name) ? [{ id: HERE, name: copy.name }] : []
+    // In a reload, the processes of one name have one disk, and only the one with the lock can write it.
+    const disks = Map.groupBy([...others, ...own], ({ name }) => name).values()
+    const stores = Array.from(disks, processes => firstStore(processes.map(({ id }) => this.#storeSoon(id))))
+    if (awaitsEach) await inTime(clock, Promise.all(stores), CONFIRM_MS)
+    return (await firstStore(stores)) !== false
   }
 
   /** The logouts of one turn share a request, because there can be thousands. Undefined: the member has not responded. */
@@ -169,4 +169,10 @@ export class StoredWrites {
     const faulty = late.map(member => ({ member, reason: 'timeout' as const }))
     return { ...applied, wanted, applied: stored, outcome: 'unknown', faulty }
   }
+}
+
+/** True as soon as one of them is. Otherwise false if one has failed, and undefined if none has responded. */
+function firstStore(stores: readonly Promise<boolean | undefined>[]): Promise<boolean | undefined> {
+  const last = Promise.all(stores).then(results => results.find(Boolean) ?? results.find(one => one === false))
+  return Promise.race([last, ...stores.map(async store => (await store) === true || (await last))])
 }

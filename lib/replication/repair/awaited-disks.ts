@@ -51,10 +51,10 @@ export class AwaitedDisks {
   }
 
   /** The members of other hosts that are ready to serve sessions. */
-  get serving(): MemberId[] {
+  get serving(): Peer[] {
     const isServing = ({ id, present, ready, startup }: Peer): boolean =>
       present && ready && startup === Startup.ready && this.isClient?.(id) !== true
-    return this.#others().flatMap(peer => (isServing(peer) && !isPredecessor(peer) ? peer.id : []))
+    return this.#others().filter(peer => isServing(peer) && !isPredecessor(peer))
   }
 
   /** Whether this process has met another server, which may go on without it. */

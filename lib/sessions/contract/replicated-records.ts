@@ -59,7 +59,12 @@ export class ReplicatedRecords {
 
   constructor(deps: ReplicatedRecordsDeps) {
     const { clock, random, channel, replication, outbox, storage, isLeaving, onTransfer, signOnOf } = deps
-    this.otherHosts = new OtherHosts({ clock, channel, copy: () => this.scope.replica.kept })
+    this.otherHosts = new OtherHosts({
+      clock,
+      channel,
+      copy: () => this.scope.replica.kept,
+      searched: forMs => this.scope.replica.readiness.searched(forMs),
+    })
     const persistence = storage?.scope(PERSISTED_AS, this.otherHosts)
     const openTopic = (listener: TopicListener): Topic => channel.topic(SESSIONS_TOPIC, listener, false)
     const environment = {

@@ -127,3 +127,16 @@ test('diskStorage: logouts of one moment share their requests to the disks', asy
   await hosts.done(Promise.all(sessions.map(session => session.invalidate())))
   t.true(hosts.flushes < 50, `${hosts.flushes}`)
 })
+
+test('diskStorage: a logout does not wait for the process that lacks the lock in a reload', async t => {
+  const hosts = new OwnFolders(SEED)
+  hosts.syncMs = 60_000
+  await hosts.started('a1', 'b1')
+  await hosts.started('a2')
+  for (const name of ['a1', 'a2', 'b1']) {
+    const id = await hosts.logIn(name)
+    const sinceMs = hosts.sim.sim.now
+    await hosts.logOut(name, id)
+    t.true(hosts.sim.sim.now - sinceMs < 200, name)
+  }
+})

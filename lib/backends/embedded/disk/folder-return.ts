@@ -3,16 +3,20 @@ import type { Clock } from '../../../base/runtime/runtime.js'
 import { sleep } from '../../../base/runtime/time-limit.js'
 import { readId } from '../../../channel/wire/protobuf.js'
 import { decodeFields, readKnown } from '../../../replication/messages/entry-codec.js'
-import type { FolderQuestion, HostReport, OtherHosts } from '../../../replication/other-hosts.js'
+import type { FolderQuestion, HostReport, OtherHosts, Pause } from '../../../replication/other-hosts.js'
 import type { PersistedCopy } from '../../../replication/repair/persisted-copy.js'
 import type { DiskHealth } from './disk-health.js'
 import { messageOf } from './files/file-errors.js'
 import { OLD_SESSIONS } from './level-folder.js'
-import type { FileChange, PersistedFile } from './persisted-file.js'
+import { type FileChange, type PersistedFile, PersistedFileError } from './persisted-file.js'
 import { judgeReturn, type Returning, type ReturnVerdict } from './return-rules.js'
 import { decodeHeader, encodeHeader, HEADERS, isOld, type ScopeHeader } from './scope-header.js'
 
 const ASK_MS = 100
+const KEPT = `The old sessions are in ${OLD_SESSIONS}; see "Restoring old sessions" in lib/docs/backends/disk.md`
+
+/** The warning for a database, or a partition of one, that is not used for its age. */
+export const TOO_OLD = 'It was last written too long ago (startupClearAfterMs), so this member starts without it'
 
 /** What the decision needs of the disk of its member. */
 export interface ReturnDisk {
@@ -32,8 +36,9 @@ export class FolderReturn {
   readonly #disk: ReturnDisk
   readonly #hosts: OtherHosts
   readonly #key: string
-  /** See {@link ScopeHeader}. */
+  /** For these two, see {@link ScopeHeader}. */
   #setAsideAtMs: number | undefined
+  #pause: Pause | undefined
 
   constructor(disk: ReturnDisk, hosts: OtherHosts, scope: string) {
     this.#disk = disk
@@ -42,8 +47,8 @@ export class FolderReturn {
   }
 
   /** Its part of each new header. */
-  get fields(): Pick<ScopeHeader, 'stayed' | 'setAsideAtMs'> {
-    return { stayed: this.#hosts.stayed, setAsideAtMs: this.#setAsideAtMs }
+  get fields(): Pick<ScopeHeader, 'stayed' | 'setAsideAtMs' | 'pause'> {
+    return { stayed: this.#hosts.stayed, setAsideAtMs: this.#setAsideAtMs, pause: this.#pause }
   }
 
   /**
@@ -53,21 +58,23 @@ export class FolderReturn {
   async decide(copy: PersistedCopy, file: PersistedFile, header: ScopeHeader): Promise<ScopeHeader | undefined> {
     const old = isOld(header, copy.clusterTime(), this.#disk.options)
     this.#setAsideAtMs = header.setAsideAtMs
+    this.#pause = old ? undefined : header.pause
     try {
       if (!old && !header.stayed?.length) return header
       const { returning, question } = readReturning(header, old)
       const verdict = await this.#awaitVerdict(copy, file, header, returning, question)
       if (verdict === 'wait') return undefined
       if (verdict === 'set aside') return await this.#setAside(copy, file, header, returning)
+      if (verdict === 'discard') await this.#discard(file, header)
       return verdict === 'use' && old ? await this.#renew(copy, file, header) : header
     } finally {
-      this.#hosts.own = { unusedAtMs: this.#setAsideAtMs, isReading: true }
+      this.#hosts.own = { unusedAtMs: this.#setAsideAtMs, pause: this.#pause, isReading: true }
     }
   }
 
   /** Call when the database has been read, or that has failed. */
   read(): void {
-    this.#hosts.own = { unusedAtMs: this.#setAsideAtMs }
+    this.#hosts.own = { unusedAtMs: this.#setAsideAtMs, pause: this.#pause }
   }
 
   async #awaitVerdict(
@@ -96,21 +103,30 @@ export class FolderReturn {
       if (!this.#disk.isClosed) verdict = judge(reports)
       if (verdict === 'wait') await sleep(clock, ASK_MS)
     }
+    if (verdict === 'set aside') this.#hosts.searched(clock.monotonic() - sinceMs)
     return verdict
   }
 
   /** Makes the headers young again, in one write. The partitions are opened later, perhaps only by the next process. */
   async #renew(copy: PersistedCopy, file: PersistedFile, header: ScopeHeader): Promise<ScopeHeader> {
     const atMs = copy.clusterTime()
+    const pause = { fromMs: header.atMs, untilMs: atMs }
     const changes: FileChange[] = []
     for await (const some of file.entries(HEADERS)) {
       for (const [key, bytes] of some) {
         const each = decodeHeader(bytes)
-        if (!isOld(each, header.atMs, this.#disk.options)) changes.push([key, encodeHeader({ ...each, atMs })])
+        if (!isOld(each, header.atMs, this.#disk.options)) changes.push([key, encodeHeader({ ...each, atMs, pause })])
       }
     }
     await file.write(changes)
-    return { ...header, atMs }
+    this.#pause = pause
+    return { ...header, atMs, pause }
+  }
+
+  /** Running members have the current sessions, so a copy that fails must not keep this member from its disk. */
+  async #discard(file: PersistedFile, header: ScopeHeader): Promise<void> {
+    const place = await this.#keep(file, header).then(() => KEPT, messageOf)
+    this.#disk.health.warn(`${TOO_OLD}. ${place}`)
   }
 
   /** The new header has seen nothing, because a record that is seen and absent would count as a logout on all members. */
@@ -120,10 +136,8 @@ export class FolderReturn {
     header: ScopeHeader,
     returning: Returning,
   ): Promise<ScopeHeader> {
-    const place = await this.#keep(file, header).then(
-      () => `The old ones are in ${OLD_SESSIONS}; see "Restoring old sessions" in lib/docs/backends/disk.md`,
-      error => `No copy of the old ones could be kept (${messageOf(error)})`,
-    )
+    // They may exist nowhere else. So if this rejects, the member works in memory, and tries again.
+    await this.#keep(file, header)
     const emptied: ScopeHeader = {
       atMs: copy.clusterTime(),
       copy: Buffer.alloc(0),
@@ -134,23 +148,29 @@ export class FolderReturn {
     }
     await file.write([[this.#key, encodeHeader(emptied)]])
     this.#setAsideAtMs = header.atMs
+    this.#pause = undefined
     const why = returning.hasLeftFirst
       ? `${namesOf(returning)} kept serving after this host had left`
       : `they are older than startupClearAfterMs, and ${namesOf(returning)} may have run since`
     const effect = `Users may have logged out there. This member serves without them, and gets the current ones when a newer host returns`
-    this.#disk.health.failure().report(`Its sessions are set aside, because ${why}`, `${effect}. ${place}`)
+    this.#disk.health.failure().report(`Its sessions are set aside, because ${why}`, `${effect}. ${KEPT}`)
     return emptied
   }
 
   /** Copies the database. The copy says that its host stopped last, so that an operator can start with it. */
   async #keep(file: PersistedFile, header: ScopeHeader): Promise<void> {
-    const old = await this.#disk.openOld?.()
-    if (old === undefined) throw new Error('There is no place for it')
+    let old: PersistedFile | undefined
     try {
+      old = await this.#disk.openOld?.()
+      if (old === undefined) return
       for await (const some of file.entries('')) await old.write(some.filter(([key]) => key !== this.#key))
       await old.write([[this.#key, encodeHeader({ ...header, stayed: [] })]])
+    } catch (error) {
+      // A database that is damaged itself is moved away whole.
+      if (error instanceof PersistedFileError && error.problem === 'damaged') throw error
+      throw new PersistedFileError('unusable', `Its old sessions cannot be copied (${messageOf(error)})`, error)
     } finally {
-      await old.close()
+      await old?.close()
     }
   }
 }

@@ -46,16 +46,25 @@ export function judgeReturn(
   const hasForgotten = running.some(
     one => !one.remembersWriter && (one.hasWrites || nowMs - one.beganAtMs > options.startupClearAfterMs),
   )
-  if (isOld && hasForgotten) return 'discard'
+  // Members that have just started from old folders may never have known what this one has.
+  const resumed = reports.flatMap(({ pause, history }) =>
+    pause && nowMs - pause.untilMs <= options.startupClearAfterMs ? { ...pause, ...history } : [],
+  )
+  const isNews = resumed.length > 0 && resumed.every(one => one.fromMs < atMs || one.hasMetWriter === false)
+  if (isOld && hasForgotten && !isNews) return 'discard'
   // A member that began without these records knows nothing of their logouts.
   if (running.some(one => one.hasWrites || one.remembersWriter || !hasWrites)) return 'use'
   if (waitedMs < NEWER_HOST_MS && reports.some(({ isReading }) => isReading)) return 'wait'
   if (others.length === 0) return waitedMs < LISTEN_MS ? 'wait' : 'use'
 
   const latestMs = hasLeftFirst ? atMs : atMs + TOGETHER_MS
-  const notNewer = reports.filter(({ unusedAtMs = Infinity }) => unusedAtMs <= latestMs)
-  const isBack = ({ name, folder }: Returning['others'][number]): boolean =>
-    notNewer.some(report => (folder === undefined ? report.name === name : report.folder === folder))
+  const isBack = ({ name, folder }: Returning['others'][number]): boolean => {
+    const ofHost = reports.filter(report => (folder === undefined ? report.name === name : report.folder === folder))
+    const times = ofHost.flatMap(({ unusedAtMs }) => unusedAtMs ?? [])
+    if (times.length > 0) return Math.max(...times) <= latestMs
+    // A host that runs without these records has lost its database, so nothing newer can return.
+    return !isOld && ofHost.some(({ history, isUnread }) => history !== undefined && !isUnread)
+  }
   if (others.every(isBack)) return 'use'
   const isEarly =
     waitedMs < Math.max(LISTEN_MS, options.awaitMembersMs) || (hasLeftFirst && totalWaitedMs < NEWER_HOST_MS)

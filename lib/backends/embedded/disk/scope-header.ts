@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer'
 import type { MemberId } from '../../../channel/membership/member.js'
 import { decodeFields, encodeFields, readKnown } from '../../../replication/messages/entry-codec.js'
+import type { Pause } from '../../../replication/other-hosts.js'
 
 /** Before the name of a scope, the key of its header. */
 export const HEADERS = '='
@@ -25,6 +26,7 @@ export interface ScopeHeader {
   readonly waitingSinceMs?: number | undefined
   /** The `atMs` of the header whose sessions were last set aside. */
   readonly setAsideAtMs?: number | undefined
+  readonly pause?: Pause | undefined
 }
 
 /** Whether other members may have run for longer than `startupClearAfterMs` without this file. */
@@ -43,7 +45,7 @@ export function isEmptied({ copy }: ScopeHeader): boolean {
 
 /** A header as bytes. */
 export function encodeHeader(header: ScopeHeader): Buffer {
-  const { atMs, copy, records, hadPeers, hasJournals, stayed, waitingSinceMs, setAsideAtMs } = header
+  const { atMs, copy, records, hadPeers, hasJournals, stayed, waitingSinceMs, setAsideAtMs, pause } = header
   const time = Buffer.alloc(TIME_BYTES)
   time.writeDoubleLE(atMs)
   // These fields follow those of the copy. Earlier releases skip them, and write headers without them.
@@ -52,6 +54,7 @@ export function encodeHeader(header: ScopeHeader): Buffer {
     ...(stayed !== undefined && { stayed: stayed.join(' ') }),
     ...(waitingSinceMs !== undefined && { waitingSinceMs: Math.floor(waitingSinceMs) }),
     ...(setAsideAtMs !== undefined && { setAsideAtMs: Math.floor(setAsideAtMs) }),
+    ...(pause && { pausedAtMs: Math.floor(pause.fromMs), resumedAtMs: Math.floor(pause.untilMs) }),
   }
   return Buffer.concat([time, copy, encodeFields(fields, ofReturn)])
 }
@@ -70,5 +73,6 @@ export function decodeHeader(bytes: Buffer): ScopeHeader {
     stayed: fields.stayed?.split(' ').filter(Boolean),
     waitingSinceMs: fields.waitingSinceMs ?? undefined,
     setAsideAtMs: fields.setAsideAtMs ?? undefined,
+    pause: fields.resumedAtMs ? { fromMs: fields.pausedAtMs ?? 0, untilMs: fields.resumedAtMs } : undefined,
   }
 }
