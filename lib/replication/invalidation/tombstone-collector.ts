@@ -12,9 +12,11 @@ const BACKLOG = 1_000
 /**
  * Forgets removed and expired records when no member needs the memory any more.
  *
- * A tombstone goes when this member has seen the record's creation, and all members with the scope have seen the invalidation. An
- * expired record goes when all known members are present and agree, because until then one of them may object with a
- * later access.
+ * A tombstone goes when all members with the scope have seen the invalidation. An expired record goes when all known members
+ * are present and agree, because until then one of them may object with a later access.
+ *
+ * Both stay until the record's creation is marked as seen here. Otherwise the record could arrive again as a new one. A state
+ * transfer that broke off can leave records without that mark.
  */
 export class TombstoneCollector {
   readonly #copy: LocalCopy
@@ -59,6 +61,7 @@ export class TombstoneCollector {
     }
     if (expired.size === 0 || !this.#peers.allAgree(seen, options.rules)) return
     for (const key of this.#expired.next()) {
+      if (!this.#isCreationSeen(key)) continue
       if (records.isPassivated(key) && !limits.mayReadMore(env.soon)) continue
       if (!this.#isSettled(key, owners)) continue
       this.#copy.remove(key, 'expired', 'local')
@@ -67,11 +70,15 @@ export class TombstoneCollector {
   }
 
   #isForgettable(key: RecordKey, owners: readonly Peer[]): boolean {
-    const { seen, options, tombstones } = this.#copy
-    const creation = creationDot(key)
-    if (options.rules.keepTombstoneUntilSeen && !seen.has(creation.origin, creation.seq)) return false
+    const { options, tombstones } = this.#copy
+    if (options.rules.keepTombstoneUntilSeen && !this.#isCreationSeen(key)) return false
     const dot = tombstones.get(key)!
     return allSaw(owners, dot.origin, dot.seq)
+  }
+
+  #isCreationSeen(key: RecordKey): boolean {
+    const { origin, seq } = creationDot(key)
+    return this.#copy.seen.has(origin, seq)
   }
 
   /** Whether all members have seen every delta of the record, including the expiry. */
