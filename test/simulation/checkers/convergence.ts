@@ -3,7 +3,7 @@ import type { MemberId } from '../../../lib/channel/membership/member.js'
 import type { RecordKey } from '../../../lib/replication/model/record-key.js'
 import type { Digest } from '../../../lib/replication/model/seen-set.js'
 import type { Stamp } from '../../../lib/replication/model/stamp.js'
-import { compareStamps } from '../../../lib/replication/model/stamp.js'
+import { compareAccess, compareStamps } from '../../../lib/replication/model/stamp.js'
 import type { Replica } from '../../../lib/replication/replica.js'
 import { canonicalRecords } from '../../helpers/canonical-records.js'
 import { isClosed } from '../closings.js'
@@ -103,8 +103,25 @@ function excuseOf([first, ...others]: readonly SimNode[], world: World): Excuse 
       }
       excuse = { key, why }
     }
+    for (const [key, behind] of lackedExpiries(replica, first!.replica)) {
+      const why = silentExpiry(key, behind, world)
+      if (why === undefined) {
+        const what = `${name} and ${first!.name} have seen the same and hold other records`
+        throw new Violation('1 convergence', `${what}: only one has merged the last expiry of ${key}`)
+      }
+      excuse = { key, why }
+    }
   }
   return excuse
+}
+
+/** Records that both show, each with the member that lacks an expiry of it. An access has undone it, but the hash has it. */
+function* lackedExpiries(one: Replica, other: Replica): Generator<[RecordKey, Replica]> {
+  for (const key of one.keys()) {
+    const theirs = other.inspect(key)?.limit
+    const order = theirs === undefined ? 0 : compareAccess(one.inspect(key)!.limit, theirs)
+    if (order !== 0) yield [key, order < 0 ? one : other]
+  }
 }
 
 /** Whether somebody is about to tell of a record's end: whoever has seen the same will then have seen less. */
