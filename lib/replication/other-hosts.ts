@@ -1,5 +1,6 @@
 import type { Clock } from '../base/runtime/runtime.js'
 import type { Channel } from '../channel/channel.js'
+import type { GroupView } from '../channel/group-view.js'
 import type { MemberId } from '../channel/membership/member.js'
 import type { RpcChannel } from '../channel/rpc/rpc-channel.js'
 import type { CopyHistory, PersistedCopy } from './repair/persisted-copy.js'
@@ -46,7 +47,7 @@ export interface OwnFolder extends Pick<HostReport, 'unusedAtMs' | 'isReading' |
 
 interface OtherHostsDeps {
   readonly clock: Clock
-  readonly channel: Pick<Channel, 'rpc' | 'hosts' | 'group'>
+  readonly channel: Pick<Channel, 'rpc' | 'hosts'> & { readonly group: GroupView }
   copy(): PersistedCopy
   /** See `Readiness.searched`. */
   searched(forMs: number): void
