@@ -118,6 +118,21 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   'platforms.md js 1': { program: code => SHOP + code },
   'disk.md sh 1': { program: () => SHOP, isAlone: true, check: tryBackup },
   'disk.md sh 2': { program: () => SHOP, isAlone: true, check: tryOldMaps },
+  'disk.md sh 3': {
+    program: () => SHOP,
+    isAlone: true,
+    check: code => tryOldSessions("persist: 'old/sessions'", 'tribeline-sessions', code),
+  },
+  'disk.md sh 4': {
+    program: () => SHOP,
+    isAlone: true,
+    check: code =>
+      tryOldSessions(
+        "sessions: { storage: diskStorage({ path: 'old/sessions' }) }",
+        '.',
+        codeOf('disk.md sh 3') + code,
+      ),
+  },
   'express.md js 2': {
     program: code =>
       `${APP}const require = (await import('node:module')).createRequire(import.meta.url)\n${code}${COUNTER}`,
@@ -345,6 +360,24 @@ function tryBackup(code: string): void {
   assert.equal(sessionsAfter("await cluster.sessions.find('of-ann').invalidate()"), '0')
   shell(restore.join('\n'))
   assert.equal(sessionsAfter(''), '1')
+}
+
+/** `database`: where the storage keeps it in the folder. A member would make its copy only after a minute. */
+function tryOldSessions(storage: string, database: string, code: string): void {
+  const idsAfter = (work: string): string =>
+    outputOf(`import { createCluster } from 'tribeline'
+      import { diskStorage } from 'tribeline/disk'
+      const cluster = await createCluster({ mode: 'standalone', ${storage} })
+      ${work}
+      console.log([...cluster.sessions.ids()].join())
+      await cluster.leave()`).trim()
+  const create = (id: string): string => `cluster.sessions.create({ id: '${id}', attributes: [['user', 'ann']] })`
+  rmSync('old', { recursive: true, force: true })
+  assert.equal(idsAfter(create('earlier')), 'earlier')
+  shell(`cp -a old/sessions/${database} old/copy; mv old/copy old/sessions/tribeline-old-sessions`)
+  assert.equal(idsAfter(`await cluster.sessions.find('earlier').invalidate(); ${create('later')}`), 'later')
+  shell(code.replaceAll('/var/lib/shop', 'old'))
+  assert.equal(idsAfter(''), 'earlier')
 }
 
 /** A map is set aside if the database is missing. */
