@@ -86,7 +86,7 @@ export function memoryMember(
       }),
       unstored: new UnstoredEnds({
         clock,
-        checkLogout: undefined,
+        checkLogout: logOut => logOut(),
         hasDiskProblem: () => false,
       }),
       oldStores: { areWritten: false, areRead: false, delete: async () => {} },

@@ -23,12 +23,18 @@ import type { Topology } from './topology.js'
  */
 export type SessionState = 'current' | 'stale' | 'absent' | 'unavailable'
 
+/** The client of a waiting request. */
+export interface WaitingClient {
+  /** Whether it has hung up. */
+  readonly isGone: boolean
+}
+
 /** How a request waits if the database lacks a write of its client. */
 export interface WriteWait {
   /** After this time the session is served as stale. Undefined: the load fails after the database's timeout. */
   readonly catchUpMs: number | undefined
   /** The wait ends when the client has hung up. */
-  readonly client: { readonly isGone: boolean }
+  readonly client: WaitingClient
 }
 
 /**

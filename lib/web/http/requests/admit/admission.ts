@@ -1,10 +1,9 @@
 import { SessionUnavailableError } from '../../../../base/errors.js'
-import type { WriteWait } from '../../../../sessions/contract/session-backend.js'
+import type { WaitingClient, WriteWait } from '../../../../sessions/contract/session-backend.js'
 import type { Session } from '../../../../sessions/session/session.js'
 import type { SeenCookies } from '../../cookies/seen-cookie.js'
 import type { ClientConnection } from '../../cookies/session-cookie.js'
 import type { OwnResponse } from '../respond/refusal.js'
-import type { WaitingClient } from './missing-writes.js'
 import { ALL_SEEN, type Unseen } from './read-your-writes.js'
 
 /** A request in any framework. */

@@ -1,14 +1,9 @@
+import type { WaitingClient } from '../../../../sessions/contract/session-backend.js'
 import type { DeltaManager } from '../../../../sessions/session/delta-manager.js'
 import { CATCH_UP_MS } from '../../../../sessions/session/write-token.js'
 
 /** How long a request waits for a write whose writer is in the group. TCP needs seconds to repeat packets that were lost several times. */
 const COMING_MS = 5_000
-
-/** The client of a waiting request. */
-export interface WaitingClient {
-  /** Whether it has hung up. */
-  readonly isGone: boolean
-}
 
 /**
  * What a request does if this member lacks a write of its client. A write whose writer is in the group will arrive, so the request
