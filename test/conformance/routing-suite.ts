@@ -44,29 +44,30 @@ export function routingSuite(test: TestFn, adapter: Adapter): void {
     }
   })
 
-  check('if the write does not arrive in time, the request gets status 503 and keeps its cookies', async t => {
-    const { a, b, second, browser, stats } = await both(t)
+  /** `answer`: the response of the second member, whose wait for the client's second write has timed out. */
+  const withLateWrite = async (t: ExecutionContext, options?: Partial<AdapterOptions>) => {
+    const members = await both(t, options)
+    const { a, b, second, browser } = members
     await browser.get('/')
     a.store.held = true
     await browser.get('/')
     const answer = browser.at(second, '/look')
     while (b.store.waiting === 0) await turn()
     b.store.giveUp()
-    t.like(await answer, { status: 503, set: [] })
+    return { ...members, answer: await answer }
+  }
+
+  check('if the write does not arrive in time, the request gets status 503 and keeps its cookies', async t => {
+    const { a, second, browser, stats, answer } = await withLateWrite(t)
+    t.like(answer, { status: 503, set: [] })
     a.store.flush()
     t.is((await browser.at(second, '/look')).text, '2 false')
     t.deepEqual([stats.stale, stats.unavailable], [0, 1])
   })
 
   check('with catchUpMs, the session is marked stale instead, until the write arrives', async t => {
-    const { a, b, second, browser, stats } = await both(t, { catchUpMs: 250 })
-    await browser.get('/')
-    a.store.held = true
-    await browser.get('/')
-    const answer = browser.at(second, '/look')
-    while (b.store.waiting === 0) await turn()
-    b.store.giveUp()
-    const { text, set } = await answer
+    const { a, second, browser, stats, answer } = await withLateWrite(t, { catchUpMs: 250 })
+    const { text, set } = answer
     t.is(text, '1 true')
     t.is(named(set, SEEN), undefined, 'its writer is a member: it will come')
     a.store.flush()

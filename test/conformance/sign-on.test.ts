@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events'
 import type { IncomingMessage } from 'node:http'
-import test from 'ava'
+import test, { type ExecutionContext } from 'ava'
 import { sign } from 'cookie-signature'
 import { TribelineStore } from '../../lib/web/http/express.js'
 import { clusterSession, upgradeSession } from '../../lib/web/http/index.js'
@@ -307,25 +307,10 @@ for (const way of ['logout', 'invalidate', 'end']) {
   })
 }
 
-test('a request gets status 503 if its sign-on is on its way and does not arrive in time', async t => {
+/** `late`: the response of a second application, whose wait for the sign-on has timed out. `told`: the `stale` of its requests. */
+async function withLateSignOn(t: ExecutionContext, waits: { catchUpMs?: number } = {}) {
   const [one, two] = userMembers()
-  const options = { secret, signOn: true, seenCookie: false } as const
-  const shop = await adapter.serve(t, { ...options, cluster: one }, application)
-  const admin = await adapter.serve(t, { ...options, cluster: two, name: 'admin.sid' }, application)
-  const browser = new Browser(shop)
-  one.store.held = true
-  await browser.get('/login')
-  const late = browser.at(admin, '/who')
-  while (two.store.waiting === 0) await new Promise(resolve => setImmediate(resolve))
-  two.store.giveUp()
-  t.like(await late, { status: 503, set: [] })
-  one.store.flush()
-  t.is((await browser.at(admin, '/who')).text, 'ann')
-})
-
-test('with catchUpMs, such a sign-on keeps its cookie, and its client is told that it is late', async t => {
-  const [one, two] = userMembers()
-  const options = { secret, signOn: true, seenCookie: false, catchUpMs: 250 } as const
+  const options = { secret, signOn: true, seenCookie: false, ...waits } as const
   const shop = await adapter.serve(t, { ...options, cluster: one }, application)
   const told: unknown[] = []
   const admin = await adapter.serve(t, { ...options, cluster: two, name: 'admin.sid' }, visit => {
@@ -338,7 +323,19 @@ test('with catchUpMs, such a sign-on keeps its cookie, and its client is told th
   const late = browser.at(admin, '/who')
   while (two.store.waiting === 0) await new Promise(resolve => setImmediate(resolve))
   two.store.giveUp()
-  t.is((await late).text, 'nobody')
+  return { one, admin, browser, told, late: await late }
+}
+
+test('a request gets status 503 if its sign-on is on its way and does not arrive in time', async t => {
+  const { one, admin, browser, late } = await withLateSignOn(t)
+  t.like(late, { status: 503, set: [] })
+  one.store.flush()
+  t.is((await browser.at(admin, '/who')).text, 'ann')
+})
+
+test('with catchUpMs, such a sign-on keeps its cookie, and its client is told that it is late', async t => {
+  const { one, admin, browser, told, late } = await withLateSignOn(t, { catchUpMs: 250 })
+  t.is(late.text, 'nobody')
   t.true(browser.cookies.has(SSO))
   one.store.flush()
   t.is((await browser.at(admin, '/who')).text, 'ann')
