@@ -7,6 +7,7 @@ const TITLES: Readonly<Record<LimitStatus['kind'], string>> = {
   'session-heap': 'sessions in the heap',
   'session-count': 'number of sessions',
   caches: 'counters and Keyv stores',
+  keyv: 'Keyv store',
   presence: 'presence',
   pubsub: 'pub/sub buffers',
 }
@@ -35,7 +36,7 @@ export function limitReportsOf(statuses: readonly MemberStatus[]): LimitReport[]
 export function nearlyFullOf(status: MemberStatus): string[] {
   return limitsOf(status)
     .filter(
-      limit => usageOf(limit) >= NEARLY_FULL && !limit.evicts && (limit.kind === 'presence' || status.isFull !== true),
+      limit => usageOf(limit) >= NEARLY_FULL && !limit.evicts && !(limit.kind.startsWith('session') && status.isFull),
     )
     .map(
       limit =>

@@ -91,6 +91,7 @@ export const WARNINGS = {
   TRIBELINE_STANDALONE: { subjects: 1, isPerProcess: true },
   /** For each reason. */
   TRIBELINE_START_FAILED: { subjects: 10, isPerProcess: true },
+  TRIBELINE_STORE_FULL: { afterQuietMs: 3_600_000 },
   TRIBELINE_TEST_RUNNER: { subjects: 1, isPerProcess: true },
   TRIBELINE_TOMCAT_ALONE: { everyMs: 600_000 },
   TRIBELINE_TOMCAT_CLASS_CHANGED: { subjects: 100, isPerProcess: true },

@@ -6,12 +6,11 @@ export { NAME_RULE } from '../channel/application-topics.js'
 /** The options of a map. */
 export const MAP_RULES: RulesOf<{ maxSize: number; persist: boolean }> = {
   maxSize: wholeNumber(0, 0, 10_000_000),
-  persist: flag(false),
+  persist: flag(true),
 }
 /** The options of counters. */
 export const COUNTERS_RULES: RulesOf<{ maxSize: number; persist: boolean; flushMs: number }> = {
   ...MAP_RULES,
-  persist: flag(true),
   flushMs: wholeNumber(20, 0, 60_000),
 }
 /** The options of presence. */

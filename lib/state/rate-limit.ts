@@ -1,23 +1,15 @@
 /** Everything that applications import from `tribeline/rate-limit`. */
 
-import type { Lazy } from '../base/collections/lazy.js'
 import { accepted, checkNames } from '../base/options.js'
-import type { Count, CountersOptions, CountOptions } from './counters.js'
+import type { Count, Counters, CountOptions } from './counters.js'
 import { OF_LIMITER } from './counting/exact-hits.js'
 import { WINDOW } from './counting/windows.js'
-import type { CountersHost } from './store-counters.js'
-import { STORE_OPTIONS, StoreCounters, shortened } from './store-counters.js'
+import { type LimiterStoreOptions, STORE_OPTIONS, StoreCounters, shortened } from './store-counters.js'
 
 /** Options of {@link RateLimitStore}. */
-export interface RateLimitStoreOptions extends CountersOptions {
-  /** The cluster, the promise that `createCluster` returns, or the result of `sharedCluster`. Calls wait for its start. */
-  readonly cluster: Lazy<CountersHost>
-  /** The name of the counters. Give each limiter its own. Default `rl:`. */
-  readonly prefix?: string
-  /** Whether one member counts each key, so that no burst passes the limit. Use it for passwords. Default false. */
-  readonly exact?: boolean
-  /** With `first-hit`, a client's window begins at its first hit, as with Redis. Default `aligned`: on the group's clock. */
-  readonly window?: 'aligned' | 'first-hit' | undefined
+export interface RateLimitStoreOptions extends LimiterStoreOptions {
+  /** The name of the counters. Default: one with the limiter's `windowMs` and `limit`, such as `rl:60000:100`. */
+  readonly prefix?: string | undefined
 }
 
 /** The hits of a client in the present window. */
@@ -38,24 +30,36 @@ export interface RateLimitHits {
  * ```
  */
 export class RateLimitStore {
-  readonly prefix: string
   readonly localKeys: boolean = false
   readonly #counters: StoreCounters
-  #options: CountOptions & { readonly exact: boolean; readonly [OF_LIMITER]: true }
+  readonly #givenPrefix: string | undefined
+  #prefix: string
+  #options: (CountOptions & { readonly exact: boolean; readonly [OF_LIMITER]: true }) | undefined
 
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
   constructor(options: RateLimitStoreOptions) {
     checkNames(options, STORE_OPTIONS)
-    const { prefix = 'rl:', exact = false, window } = options
-    this.prefix = prefix
-    this.#counters = new StoreCounters(options, prefix)
-    this.#options = { windowMs: 60_000, exact, window, [OF_LIMITER]: true }
+    const { prefix } = options
+    this.#counters = new StoreCounters(options, prefix === undefined ? undefined : { prefix })
+    this.#givenPrefix = prefix
+    this.#prefix = prefix ?? 'rl:'
+  }
+
+  /** The name of the counters. A default name is complete once the limiter has called `init`. */
+  get prefix(): string {
+    return this.#prefix
   }
 
   /** @throws {InvalidOptionError} if the window is not 1 ms to 366 days. Requests fail then, because the limiter may only log this */
-  init({ windowMs }: { readonly windowMs: number }): void {
-    this.#options = { ...this.#options, windowMs: Math.ceil(windowMs) }
-    accepted(WINDOW, this.#options.windowMs, 'windowMs')
+  init(limiter: { readonly windowMs: number; readonly limit?: unknown }): void {
+    const { isExact: exact, window } = this.#counters
+    // A limit can be a function, or text from the environment.
+    const [windowMs, limit] = [Math.ceil(limiter.windowMs), Number(limiter.limit)]
+    const numbers = Number.isNaN(limit) ? [windowMs] : [windowMs, limit]
+    this.#options = { windowMs, exact, window, [OF_LIMITER]: true }
+    this.#prefix = this.#givenPrefix ?? `rl:${numbers.join(':').replaceAll('+', '')}`
+    this.#counters.open({ prefix: this.#prefix, limit })
+    accepted(WINDOW, windowMs, 'windowMs')
   }
 
   async increment(key: string): Promise<RateLimitHits> {
@@ -65,9 +69,9 @@ export class RateLimitStore {
   /** Never rejects, because express-rate-limit 7 calls it after the response and catches nothing. The hit may then stay counted. */
   async decrement(key: string): Promise<void> {
     try {
-      const counters = await this.#counters.ready()
+      const counters = await this.#ready()
       // The hit may belong to a window that is over. The counters check that, so that no later hit overtakes the refund.
-      await counters.add(shortened(key), -1, this.#options)
+      await counters.add(shortened(key), -1, this.#options!)
     } catch {
       // The next `increment` reports the cause, if it lasts.
     }
@@ -79,16 +83,21 @@ export class RateLimitStore {
   }
 
   async resetKey(key: string): Promise<void> {
-    await (await this.#counters.ready()).reset(shortened(key))
+    await (await this.#ready()).reset(shortened(key))
   }
 
   async resetAll(): Promise<void> {
-    await (await this.#counters.ready()).clear()
+    await (await this.#ready()).clear()
+  }
+
+  #ready(): Promise<Counters> {
+    if (this.#options === undefined) this.init({ windowMs: 60_000 })
+    return this.#counters.ready()
   }
 
   async #add(key: string, by: number): Promise<Count> {
-    const counters = await this.#counters.ready()
-    return await this.#counters.hold(by, counters.add(shortened(key), by, this.#options))
+    const counters = await this.#ready()
+    return await this.#counters.hold(by, counters.add(shortened(key), by, this.#options!))
   }
 }
 

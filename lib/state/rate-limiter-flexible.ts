@@ -41,7 +41,6 @@ export interface RateLimiterTribelineOptions
  */
 export class RateLimiterTribeline extends Store {
   readonly #counters: StoreCounters
-  readonly #isExact: boolean
 
   /** @throws {InvalidOptionError} if an option is unknown, belongs to a database or has a wrong value */
   constructor(options: RateLimiterTribelineOptions) {
@@ -50,8 +49,8 @@ export class RateLimiterTribeline extends Store {
     if (!Number.isInteger(this.points)) throw new InvalidOptionError('points', 'a whole number', this.points)
     if (!(this.blockDuration >= 0))
       throw new InvalidOptionError('blockDuration', 'a number of seconds that is not negative', this.blockDuration)
-    this.#counters = new StoreCounters(options, 'rlflx', this.keyPrefix)
-    this.#isExact = options.exact !== false
+    const { keyPrefix, points: limit } = this
+    this.#counters = new StoreCounters(options, { prefix: options.prefix ?? 'rlflx', keyPrefix, limit })
   }
 
   /**
@@ -68,7 +67,7 @@ export class RateLimiterTribeline extends Store {
     options: unknown,
   ): void {
     const [count, , , blockLeftMs] = state
-    const hasMissedBlock = !this.#isExact && this.blockDuration > 0 && blockLeftMs === 0
+    const hasMissedBlock = !this.#counters.isExact && this.blockDuration > 0 && blockLeftMs === 0
     const crossing = hasMissedBlock ? Math.max(added, count - this.points) : added
     untypedStore.prototype._afterConsume.call(this, resolve, reject, key, crossing, state, options)
   }

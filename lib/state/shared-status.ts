@@ -47,10 +47,10 @@ export interface LimitStatus {
   /**
    * `sessions`: the option `sessions.maxMemoryBytes`. `session-heap`: the part of the heap that its value `auto` allows.
    * `session-count`: `sessions.maxActiveSessions`, the only one that is not in bytes. `caches`: all counters and Keyv stores.
-   * `presence`: the member's own entries. `pubsub`: the buffers of all names.
+   * `keyv`: one store with `persist: true`. `presence`: the member's own entries. `pubsub`: the buffers of all names.
    */
-  readonly kind: 'sessions' | 'session-heap' | 'session-count' | 'caches' | 'presence' | 'pubsub'
-  /** Only for presence with its own option `maxBytes`. */
+  readonly kind: 'sessions' | 'session-heap' | 'session-count' | 'caches' | 'keyv' | 'presence' | 'pubsub'
+  /** Only for a Keyv store, and for presence with its own option `maxBytes`. */
   readonly name?: string
   readonly used: number
   /** Missing if nothing limits it. */

@@ -10,6 +10,7 @@ import { checkCommands } from './commands.js'
 import { checkMessages } from './messages.js'
 import { buildOld, NoHistoryError } from './old-build.js'
 import { LAST_RELEASE } from './releases.js'
+import { checkStoredMaps } from './stored-maps.js'
 
 const SERVERS = ['a', 'b', 'c']
 const CLIENT = 'worker'
@@ -184,10 +185,12 @@ const { values } = parseArgs({
   options: { seed: { type: 'string', default: String(SEED) }, seeds: { type: 'string', default: '12' } },
 })
 try {
-  const old = (await import(`${await buildOld(LAST_RELEASE.commit)}/lib/index.js`)) as Library
+  const dist = await buildOld(LAST_RELEASE.commit)
+  const old = (await import(`${dist}/lib/index.js`)) as Library
   for (let seed = Number(values.seed); seed < Number(values.seed) + Number(values.seeds); seed++) {
     console.log(`seed ${seed}`)
     await run(seed, old)
+    await checkStoredMaps(dist, seed)
   }
   await checkMessages(old)
   await checkCommands(old)

@@ -12,6 +12,10 @@ export class Heap {
     this.#compare = compare
   }
 
+  get size(): number {
+    return this.#size
+  }
+
   get first(): number | undefined {
     return this.#size === 0 ? undefined : this.#rows.get(0)
   }

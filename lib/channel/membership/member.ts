@@ -54,6 +54,8 @@ export interface Member {
   readonly isSessionServer?: true
   /** Set if it has started with `sessions.weight` 0, so that no member needs its sessions. @internal */
   readonly hasNoWeight?: true
+  /** Set if it runs release 0.9.0, which stores a map only with its option `persist`. @internal */
+  readonly isEarlierRelease?: true
 }
 
 /** Orders members by name, then id: the same on every member. */

@@ -117,7 +117,7 @@ export class PubSub<T = unknown> extends Emitter<PubSubEvents> {
   }
 
   /**
-   * Calls the listener for each message with exactly this subject. Its promise is not awaited. All listeners here share the value.
+   * Calls the listener for each message with exactly this subject. Its promise is not awaited. Each listener gets a copy of the value.
    *
    * @returns a function that ends the subscription, as aborting the signal does
    */
@@ -165,7 +165,12 @@ export class PubSub<T = unknown> extends Emitter<PubSubEvents> {
       return this.#gap(from)
     }
     this.#counts.delivered++
-    for (const one of [...all]) if (all.has(one)) this.#guard.call(one.listener, 'subscribe', [value, from])
+    for (const [at, one] of [...all].entries()) {
+      if (!all.has(one)) continue
+      // An earlier listener may have changed the object, or may still do so.
+      const own = at > 0 && typeof value === 'object' ? decodeValue(bytes) : value
+      this.#guard.call(one.listener, 'subscribe', [own, from])
+    }
   }
 
   #gap(from: Member): void {

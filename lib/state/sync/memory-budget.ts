@@ -12,6 +12,8 @@ export interface Evictable {
 /** The memory that all counters and caches of a member share. The largest gives way, so a flood of one does not empty the others. */
 export class MemoryBudget {
   readonly parts: Set<Evictable> = new Set()
+  /** The Keyv stores that refuse new keys instead. */
+  readonly kept: Set<Evictable> = new Set()
   readonly maxBytes: number
   readonly #warnings = new Warnings()
 
@@ -19,10 +21,9 @@ export class MemoryBudget {
     this.maxBytes = maxBytes
   }
 
+  /** The others keep half of the budget, however far overwrites or other members have filled the stores that evict nothing. */
   get usedBytes(): number {
-    let bytes = 0
-    for (const part of this.parts) bytes += part.bytes
-    return bytes
+    return bytesOf(this.parts) + Math.min(bytesOf(this.kept), this.maxBytes / 2)
   }
 
   /** Above 0 if the parts use too much. */
@@ -36,6 +37,17 @@ export class MemoryBudget {
     let largest: Evictable | undefined
     for (const part of this.parts) if (part.bytes >= (largest?.bytes ?? 0)) largest = part
     return largest
+  }
+
+  /** Infinity for a map that does not share this budget. A kept store gets half of what the other kept ones leave, so none locks another out. */
+  maxBytesOf(part: Evictable): number {
+    if (this.kept.has(part)) return Math.max(0, Math.floor((this.maxBytes - bytesOf(this.kept) + part.bytes) / 2))
+    return this.parts.has(part) ? this.maxBytes : Infinity
+  }
+
+  /** Whether a part must refuse new keys. */
+  isFull(part: Evictable): boolean {
+    return this.kept.has(part) && part.bytes >= this.maxBytesOf(part)
   }
 
   /** Call it if a part has evicted a key for this budget. */
@@ -56,4 +68,10 @@ export class MemoryBudget {
   get #size(): string {
     return `${Math.round(this.maxBytes / 2 ** 20)} MiB`
   }
+}
+
+function bytesOf(parts: ReadonlySet<Evictable>): number {
+  let bytes = 0
+  for (const part of parts) bytes += part.bytes
+  return bytes
 }

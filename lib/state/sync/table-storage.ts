@@ -40,12 +40,12 @@ export interface StoredTable {
 
 /** Where a member persists its tables. */
 export interface TableStorage {
-  /** `name`: with its kind, such as `map:codes`. The files are read from a later turn on. */
-  open(name: string, host: StorageHost): StoredTable
+  /** `name`: with its kind, such as `map:codes`. `isByDefault`: it has no option `persist`. The files are read from a later turn on. */
+  open(name: string, host: StorageHost, isByDefault: boolean): StoredTable
   /** Resolves when the tables that are closed would survive a power loss, or after a warning. */
   whenSynced(): Promise<void>
-  /** Call it for a name that is opened without `persist`. Its files, if it has any, would miss the changes. */
-  warnIfStored(name: string): void
+  /** Call it for a name that is opened with `persist: false`. Its files, if it has any, will miss the changes. */
+  openedInMemory(name: string): void
 }
 
 /** The storage of a member's sessions has tables only with the option `persist`. */

@@ -35,6 +35,8 @@ interface UpkeepDeps {
 /** Removes the rows that have expired, were cleared or exceed a limit, and forgets old tombstones. It works in slices. */
 export class Upkeep implements Evictable {
   evictions = 0
+  /** The rows that are evicted last. Each is checked only when its turn comes, so a write costs nothing more. */
+  spared: { has(row: number): boolean } | undefined
   readonly name: string
   readonly #deps: UpkeepDeps
   #wasTooLarge = false
@@ -63,31 +65,48 @@ export class Upkeep implements Evictable {
   /** Those that apply. */
   get limits(): { readonly maxSize?: number; readonly maxBytes?: number } {
     const { budget, maxSize } = this.#deps
-    const maxBytes = budget.parts.has(this) ? budget.maxBytes : Infinity
+    const maxBytes = budget.maxBytesOf(this)
     return { ...(maxSize !== Infinity && { maxSize }), ...(maxBytes !== Infinity && { maxBytes }) }
   }
 
-  /** From now on, rows are evicted if the budget is used up. */
+  /** From now on, rows are evicted if the budget is used up, unless they are kept. */
   limitMemory(): void {
-    this.#deps.budget.parts.add(this)
-    this.#deps.table.shown.keepOrder()
+    const { budget, table } = this.#deps
+    if (budget.kept.has(this)) return
+    budget.parts.add(this)
+    table.shown.keepOrder()
+  }
+
+  /** From now on, no row is evicted for memory. Call {@link hasRoom} before each new key. */
+  keepRows(): void {
+    const { budget } = this.#deps
+    budget.parts.delete(this)
+    budget.kept.add(this)
+  }
+
+  /** Whether a new key fits, once rows without a value have made room. */
+  hasRoom(): boolean {
+    const { budget } = this.#deps
+    for (let left = SLICE; budget.isFull(this); left--) if (left === 0 || !this.#freeUnused()) return false
+    return true
   }
 
   /** A writer makes room for more than it has written, so that no flood outruns the ticks. */
   makeRoom(blockBytes: number): void {
     const { table, budget, maxSize } = this.#deps
     for (let left = 2; left > 0 && table.shown.size > maxSize; left--) this.#shrink()
-    if (!budget.parts.has(this) || budget.excessBytes <= 0) return
+    // Deletes are never refused, so their tombstones must not pile up.
+    this.hasRoom()
+    if (budget.maxBytesOf(this) === Infinity || budget.excessBytes <= 0) return
     const goalBytes = budget.excessBytes - 2 * (blockBytes + ROW_BYTES)
     for (let left = SLICE; left > 0 && budget.excessBytes > goalBytes && budget.debtor?.free() === true;) left--
   }
 
   free(): boolean {
-    const { table, budget, outbox } = this.#deps
-    if (!(table.forget(Infinity) || table.expire() || table.removeCleared())) {
-      if (!this.#evict()) return false
-      budget.evicted(this)
-    }
+    const { budget, outbox } = this.#deps
+    if (this.#freeUnused()) return true
+    if (!this.#evict()) return false
+    budget.evicted(this)
     outbox.sendWithin(0)
     return true
   }
@@ -95,7 +114,7 @@ export class Upkeep implements Evictable {
   tick(): void {
     const { table, budget, maxSize, isReady } = this.#deps
     if (this.#isResting || (table.rows.size === 0 && !table.isClearing)) return
-    if (maxSize === Infinity && !budget.parts.has(this)) budget.watch(this)
+    if (maxSize === Infinity && budget.maxBytesOf(this) === Infinity) budget.watch(this)
     // A surplus that is new may come from a member whose eviction is on its way.
     const mayEvict = this.#wasTooLarge
     this.#wasTooLarge = this.hasSurplus
@@ -110,7 +129,8 @@ export class Upkeep implements Evictable {
   }
 
   close(): void {
-    this.#deps.budget.parts.delete(this)
+    const { parts, kept } = this.#deps.budget
+    for (const all of [parts, kept]) all.delete(this)
   }
 
   /** Repeats a step until it returns false. */
@@ -130,8 +150,19 @@ export class Upkeep implements Evictable {
     return this.#deps.table.expire() || this.#evict()
   }
 
+  #freeUnused(): boolean {
+    const { table, outbox } = this.#deps
+    if (!(table.forget(Infinity) || table.expire() || table.removeCleared())) return false
+    outbox.sendWithin(0)
+    return true
+  }
+
+  /** Returns false if there is no row. It may only pass a slice of spared rows. */
   #evict(): boolean {
-    const hasEvicted = this.#deps.table.evict()
+    const { table } = this.#deps
+    const { spared } = this
+    for (let left = SLICE; spared && table.shown.order?.spareFirst(spared); left--) if (left === 0) return true
+    const hasEvicted = table.evict()
     if (hasEvicted) this.evictions++
     return hasEvicted
   }

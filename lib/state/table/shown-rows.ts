@@ -1,18 +1,18 @@
-import { Heap } from '../../base/collections/heap.js'
 import { intColumn } from '../../base/collections/number-column.js'
 import { EndTimes } from './end-times.js'
+import { EvictionOrder } from './eviction-order.js'
 import type { Rows } from './rows.js'
 
 /** The rows that reads can see, in the order of their expiry and of their eviction. It can drop all of them at once. */
 export class ShownRows {
+  /** Only if rows can be evicted. */
+  order: EvictionOrder | undefined
   readonly #rows: Rows
   /** A row is shown if it has the present generation. */
   readonly #generations = intColumn()
   #generation = 1
   #size = 0
   #ends: EndTimes
-  /** Only if rows can be evicted. */
-  #byAge: Heap | undefined
 
   constructor(rows: Rows) {
     this.#rows = rows
@@ -22,11 +22,6 @@ export class ShownRows {
   /** Includes rows whose time is over. */
   get size(): number {
     return this.#size
-  }
-
-  /** The row that was written longest ago. That is the same on all members, unlike the order of arrival. */
-  get oldest(): number | undefined {
-    return this.#byAge?.first
   }
 
   has(row: number): boolean {
@@ -40,7 +35,7 @@ export class ShownRows {
     if (!hasValue) return
     this.#size++
     this.#ends.add(row)
-    this.#byAge?.add(row)
+    this.order?.add(row)
   }
 
   /** Call it before a row changes. */
@@ -49,21 +44,21 @@ export class ShownRows {
     this.#generations.set(row, 0)
     this.#size--
     this.#ends.delete(row)
-    this.#byAge?.delete(row)
+    this.order?.delete(row)
   }
 
   clear(): void {
     this.#generation = (this.#generation % 2 ** 30) + 1
     this.#size = 0
     this.#ends = this.#newEnds()
-    this.#byAge &&= this.#newHeap()
+    this.order &&= new EvictionOrder(this.#rows)
   }
 
-  /** From now on, `oldest` is known. */
+  /** From now on, `order` is known. */
   keepOrder(): void {
-    if (this.#byAge !== undefined) return
-    this.#byAge = this.#newHeap()
-    for (let row = 0; row < this.#rows.top; row++) if (this.has(row)) this.#byAge.add(row)
+    if (this.order !== undefined) return
+    this.order = new EvictionOrder(this.#rows)
+    for (let row = 0; row < this.#rows.top; row++) if (this.has(row)) this.order.add(row)
   }
 
   ended(nowMs: number): number | undefined {
@@ -80,10 +75,5 @@ export class ShownRows {
 
   #newEnds(): EndTimes {
     return new EndTimes(row => this.#rows.end(row))
-  }
-
-  #newHeap(): Heap {
-    const rows = this.#rows
-    return new Heap((a, b) => rows.time(a) - rows.time(b) || rows.seq(a) - rows.seq(b))
   }
 }

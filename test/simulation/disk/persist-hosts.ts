@@ -14,14 +14,16 @@ export class PersistHosts {
     this.sim = new SimCluster({
       seed,
       launch: async launch => {
-        const { name, runtime } = launch
-        const cluster = name.startsWith('x')
-          ? await createCluster({ runtime, mode: 'client' })
-          : await createCluster({ runtime, ...this.optionsOf(launch) })
-        await open?.(cluster, name)
+        const cluster = await this.create(launch)
+        await open?.(cluster, launch.name)
         return cluster
       },
     })
+  }
+
+  protected create(launch: Launch): Promise<Cluster> {
+    const { name, runtime } = launch
+    return createCluster({ runtime, ...(name.startsWith('x') ? { mode: 'client' } : this.optionsOf(launch)) })
   }
 
   protected optionsOf(launch: Launch): ClusterOptions {

@@ -1,6 +1,6 @@
 import { IDENTITY } from '../../../lib/backends/embedded/disk/level-folder.js'
-import { openPersistFolder } from '../../../lib/backends/embedded/disk/persist-folder.js'
-import { PersistedFileError } from '../../../lib/backends/embedded/disk/persisted-file.js'
+import * as persistFolder from '../../../lib/backends/embedded/disk/persist-folder.js'
+import * as persistedFile from '../../../lib/backends/embedded/disk/persisted-file.js'
 import { sleep } from '../../../lib/base/runtime/time-limit.js'
 import type { SessionStorage } from '../../../lib/replication/record-persistence.js'
 import type { Launch } from '../../../lib/testing/sim-cluster.js'
@@ -8,6 +8,9 @@ import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { DISK_OPTIONS } from './disk-run.js'
 import { SimFile } from './sim-file.js'
 import { SimVolume } from './sim-volume.js'
+
+/** The code for folders, of this release or another one. */
+export type FolderLibrary = typeof persistFolder & typeof persistedFile
 
 /** A `persist` folder at the root of a simulated volume. The code for journals and tables is the real one. Only LevelDB is replaced. */
 export class SimFolder {
@@ -38,6 +41,7 @@ export class SimFolder {
   storageOf(
     { name, runtime: { clock, random, process } }: Launch,
     warn: (text: string) => void = () => {},
+    { openPersistFolder, PersistedFileError }: FolderLibrary = { ...persistFolder, ...persistedFile },
   ): SessionStorage {
     const { volume, database, journalBytesMax, reserveBytes } = this
     let hasId = false

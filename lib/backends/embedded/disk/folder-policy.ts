@@ -31,8 +31,8 @@ export interface FolderPolicy {
   leaveToHolder(ask: (() => Promise<boolean>) | undefined): Promise<boolean>
   /** Called before a copy is restored. */
   begin(copy: PersistedCopy, state: () => DatabaseState): void
-  /** Called when the copy has the database with this header. `hasTables`: the stored maps are valid. @throws {PersistedFileError} */
-  adopt(copy: PersistedCopy, header: ScopeHeader | undefined, hasTables: boolean): void
+  /** Called when the copy has the database with this header. `inFile` may be an emptied one. @throws {PersistedFileError} */
+  adopt(copy: PersistedCopy, header: ScopeHeader | undefined, inFile: ScopeHeader | undefined): void
   /** Called when the database is a new one, or another process has written it. */
   release(): void
   /** Called before each write. If it returns a function, a header must be written, and that function is called afterwards. */

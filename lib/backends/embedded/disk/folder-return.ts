@@ -145,6 +145,7 @@ export class FolderReturn {
       hadPeers: header.hadPeers,
       hasJournals: header.hasJournals && !returning.isOld,
       setAsideAtMs: header.atMs,
+      earlierWriter: header.earlierWriter,
     }
     await file.write([[this.#key, encodeHeader(emptied)]])
     this.#setAsideAtMs = header.atMs

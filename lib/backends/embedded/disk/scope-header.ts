@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import type { MemberId } from '../../../channel/membership/member.js'
+import { readId } from '../../../channel/wire/protobuf.js'
 import { decodeFields, encodeFields, readKnown } from '../../../replication/messages/entry-codec.js'
 import type { Pause } from '../../../replication/other-hosts.js'
 
@@ -27,6 +28,8 @@ export interface ScopeHeader {
   /** The `atMs` of the header whose sessions were last set aside. */
   readonly setAsideAtMs?: number | undefined
   readonly pause?: Pause | undefined
+  /** Its writer, if that ran a release which stores a map only with its option `persist`. */
+  readonly earlierWriter?: MemberId | undefined
 }
 
 /** Whether other members may have run for longer than `startupClearAfterMs` without this file. */
@@ -55,6 +58,7 @@ export function encodeHeader(header: ScopeHeader): Buffer {
     ...(waitingSinceMs !== undefined && { waitingSinceMs: Math.floor(waitingSinceMs) }),
     ...(setAsideAtMs !== undefined && { setAsideAtMs: Math.floor(setAsideAtMs) }),
     ...(pause && { pausedAtMs: Math.floor(pause.fromMs), resumedAtMs: Math.floor(pause.untilMs) }),
+    storesMaps: header.earlierWriter === undefined,
   }
   return Buffer.concat([time, copy, encodeFields(fields, ofReturn)])
 }
@@ -64,6 +68,7 @@ export function decodeHeader(bytes: Buffer): ScopeHeader {
   const copy = bytes.subarray(TIME_BYTES)
   const fields = decodeFields(copy)
   const hadPeers = fields.hadPeers ?? new Set(readKnown(fields).members.map(({ name }) => name)).size > 1
+  const writer = fields.storesMaps ? undefined : fields.members.at(-1)
   return {
     atMs: bytes.readDoubleLE(),
     copy,
@@ -74,5 +79,6 @@ export function decodeHeader(bytes: Buffer): ScopeHeader {
     waitingSinceMs: fields.waitingSinceMs ?? undefined,
     setAsideAtMs: fields.setAsideAtMs ?? undefined,
     pause: fields.resumedAtMs ? { fromMs: fields.pausedAtMs ?? 0, untilMs: fields.resumedAtMs } : undefined,
+    earlierWriter: writer && readId(writer.id),
   }
 }

@@ -6,6 +6,7 @@ import { contentOf, type FileSystem, namesIn, syncFolderNow, withFile } from '..
 import { OLD_TABLES, TABLES } from '../level-folder.js'
 import { mergeFile } from './merge-file.js'
 import { closeAll, TableFiles } from './table-files.js'
+import { OUTDATED } from './table-use.js'
 
 interface OldTablesDeps {
   /** The folder of `persist`. */
@@ -32,15 +33,30 @@ export function setTablesAside(deps: OldTablesDeps): string[] {
   return kept
 }
 
-function hasKeys(files: TableFiles, { clock, random }: OldTablesDeps): boolean {
+/** As {@link setTablesAside}, for one table whose files are outdated. They count as current if an operator restores them. */
+export function setTableAside({ fs, root }: OldTablesDeps, name: string): void {
+  const [from, to] = [path.join(root, TABLES, name), path.join(root, OLD_TABLES, name)]
+  move(fs, from, to)
+  fs.remove(from)
+  syncFolderNow(fs, path.dirname(from))
+  fs.remove(path.join(to, OUTDATED))
+}
+
+function hasKeys(files: TableFiles, deps: OldTablesDeps): boolean {
+  const steps = countKeys(files, deps)
+  for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value > 0
+}
+
+/** Counts the keys of a stored table that have not expired, and yields between slices. */
+export function* countKeys(files: TableFiles, { clock, random }: OldTablesDeps): Generator<undefined, number> {
   const table = new Table({ random, shape: { tailBytes: 0 }, periodMs: Infinity, now: () => clock.wall() })
   const opened = files.openAll()
   try {
-    for (const file of opened) Array.from(mergeFile(table, file))
+    for (const file of opened) yield* mergeFile(table, file)
   } finally {
     closeAll(opened)
   }
-  return table.size > 0
+  return table.size
 }
 
 function move(fs: FileSystem, from: string, to: string): void {

@@ -1,26 +1,26 @@
-import { Buffer } from 'node:buffer'
 import path from 'node:path'
 import type { Timer } from '../../../../base/runtime/runtime.js'
 import { inTime } from '../../../../base/runtime/time-limit.js'
+import { type MemberId, startedAtMs } from '../../../../channel/membership/member.js'
 import type { StorageHost, StoredTable, TableStorage } from '../../../../state/sync/table-storage.js'
 import { attempt } from '../files/file-errors.js'
-import { contentOf, type FileSystem, namesIn, syncFolderNow, withFile } from '../files/file-system.js'
+import { type FileSystem, namesIn, syncFolderNow } from '../files/file-system.js'
 import { OLD_TABLES, TABLES } from '../level-folder.js'
-import { setTablesAside } from './old-tables.js'
+import { DefaultMap } from './default-map.js'
+import { type Job, JobRunner } from './job-runner.js'
+import { countKeys, setTableAside, setTablesAside } from './old-tables.js'
 import { TableFiles } from './table-files.js'
 import { TableOnDisk, type TableOnDiskDeps } from './table-on-disk.js'
+import { TableUse, USED_EVERY_MS } from './table-use.js'
 
-/** A process that has a table open writes the time to this file in the table's folder. */
-const USED = 'used'
-const USED_EVERY_MS = 60_000
-/** So long after its start, the holder warns of tables that no process has opened. */
+/** So long after its start, the holder looks for tables that no process has opened. */
 const UNUSED_AFTER_MS = 3 * USED_EVERY_MS
 /** A table that is opened late still gives the other hosts this long to open it too. */
 const AWAIT_MIN_MS = 1_000
 /** A disk that needs longer for the last syncs hangs. */
 const LAST_SYNCS_MS = 30_000
 
-interface TablesDeps extends Omit<TableOnDiskDeps, 'name' | 'files' | 'awaitUntilMs' | 'used' | 'lastSyncs'> {
+interface TablesDeps extends Omit<TableOnDiskDeps, 'name' | 'files' | 'awaitUntilMs' | 'use' | 'lastSyncs'> {
   /** The folder of `persist`. */
   readonly root: string
   readonly fs: FileSystem
@@ -34,28 +34,28 @@ export class Tables implements TableStorage {
   /** The wait for other hosts overlaps with that of the sessions. */
   readonly #awaitUntilMs: number
   readonly #lastSyncs = new Set<Promise<void>>()
+  readonly #jobs: JobRunner
   #timer: Timer | undefined
 
   constructor(deps: TablesDeps) {
     this.#deps = deps
     this.#root = path.join(deps.root, TABLES)
+    // The next start tries again.
+    this.#jobs = new JobRunner(deps.clock, () => {})
     this.#awaitUntilMs = deps.clock.monotonic() + deps.awaitMembersMs
   }
 
-  open(name: string, host: StorageHost): StoredTable {
+  open(name: string, host: StorageHost, isByDefault: boolean): StoredTable {
     const { clock, awaitMembersMs, fs } = this.#deps
-    const files = new TableFiles(fs, this.#root, folderNameOf(name))
+    const folder = folderNameOf(name)
+    const files = new TableFiles(fs, this.#root, folder)
     const awaitUntilMs = Math.max(this.#awaitUntilMs, clock.monotonic() + Math.min(AWAIT_MIN_MS, awaitMembersMs))
-    let usedAtMs = -Infinity
-    const used = (): void => {
-      if (clock.monotonic() < usedAtMs + USED_EVERY_MS) return
-      // The folder is missing until the first write.
-      attempt(() => {
-        withFile(fs, path.join(files.journals.path, USED), 'w', fd => fs.write(fd, Buffer.from(`${clock.wall()}`), 0))
-        usedAtMs = clock.monotonic()
-      })
-    }
-    return new TableOnDisk({ ...this.#deps, name, files, awaitUntilMs, used, lastSyncs: this.#lastSyncs }, host)
+    const deps = { ...this.#deps, name, files, awaitUntilMs, use: this.#useOf(folder), lastSyncs: this.#lastSyncs }
+    if (!isByDefault || !isMap(folder)) return new TableOnDisk(deps, host)
+    return new DefaultMap(deps, host, () => {
+      setTableAside(this.#deps, folder)
+      if (host.table.seen.isEmpty) this.#warnOfSetAside([folder], 'a process has since run without storing them')
+    })
   }
 
   async whenSynced(): Promise<void> {
@@ -68,53 +68,75 @@ export class Tables implements TableStorage {
     )
   }
 
-  warnIfStored(name: string): void {
+  openedInMemory(name: string): void {
     const folder = folderNameOf(name)
     if (attempt(() => this.#deps.fs.stat(path.join(this.#root, folder))) === undefined) return
-    const risk = `It has ${name}, but this process opens that without the option persist, so keys that it deletes can return later`
-    this.#deps.health.warn(`${risk}. Pass persist: true, or delete ${path.join(TABLES, folder)} once no process does`)
+    if (isMap(folder)) this.#useOf(folder).markOutdated()
+    const risk = `It has ${name}, but this process opens that with persist: false, so the files miss its changes`
+    this.#deps.health.warn(
+      `${risk}. Remove that option, or delete ${path.join(TABLES, folder)} once all processes have it`,
+    )
   }
 
   /**
    * The holder calls it when it has read the database. Unless that was last written together with the tables, keys may have been
-   * deleted since, and would come back. Throws the errors of the file system.
+   * deleted since, and would come back. `earlierWriter`: see `ScopeHeader`. Throws the errors of the file system.
    */
-  adopt(areValid: boolean): void {
-    const { clock, fs, root, health } = this.#deps
-    this.#timer ??= clock.setTimer(UNUSED_AFTER_MS, () => attempt(() => this.#warnOfUnused()))
+  adopt(areValid: boolean, earlierWriter: MemberId | undefined): void {
+    const { clock, fs, root } = this.#deps
+    this.#timer ??= clock.setTimer(UNUSED_AFTER_MS, () => this.#jobs.start(this.#checkUnused()))
     // Now, so that no process of another user makes it.
     attempt(() => {
       if (fs.stat(this.#root) !== undefined) return
       fs.makeFolder(this.#root)
       syncFolderNow(fs, root)
     })
+    if (earlierWriter !== undefined)
+      for (const folder of namesIn(fs, this.#root).filter(isMap))
+        this.#useOf(folder).markUnlessUsedSince(startedAtMs(earlierWriter))
     if (areValid) return
     // The tables that are open here must be stored again.
     this.#deps.watch.count++
     const moved = setTablesAside(this.#deps)
-    if (moved.length === 0) return
     const why = 'its database was too old, missing, damaged, or written by an earlier release'
-    health.warn(
-      `The stored keys of ${moved.map(nameOf).join(', ')} are set aside in ${OLD_TABLES}, because ${why}. Running members store ` +
-        'theirs again. Otherwise see "Restoring old maps" in lib/docs/backends/disk.md. Those steps can undo deletes',
-    )
+    if (moved.length > 0) this.#warnOfSetAside(moved, why)
   }
 
   close(): void {
     this.#timer?.cancel()
+    this.#jobs.isClosed = true
   }
 
-  #warnOfUnused(): void {
+  #useOf(folder: string): TableUse {
+    return new TableUse(this.#deps, path.join(this.#root, folder))
+  }
+
+  #warnOfSetAside(folders: readonly string[], why: string): void {
+    this.#deps.health.warn(
+      `The stored keys of ${folders.map(nameOf).join(', ')} are set aside in ${OLD_TABLES}, because ${why}. Running members store ` +
+        'theirs again. Otherwise see "Restoring old maps" in lib/docs/backends/disk.md. Those steps can undo deletes',
+    )
+  }
+
+  /** Counters are deleted once their windows are over, because a limiter takes a new name whenever its options change. */
+  *#checkUnused(): Job {
     const { clock, fs, health } = this.#deps
-    for (const folder of namesIn(fs, this.#root)) {
-      const usedAtMs = Number(attempt(() => String(contentOf(fs, path.join(this.#root, folder, USED)))) ?? 0)
-      if (clock.wall() - usedAtMs <= UNUSED_AFTER_MS - USED_EVERY_MS) continue
+    const isUnused = (folder: string): boolean =>
+      clock.wall() - (this.#useOf(folder).atMs ?? 0) > UNUSED_AFTER_MS - USED_EVERY_MS
+    const unused = namesIn(fs, this.#root).filter(isUnused)
+    for (const folder of unused.filter(isMap)) {
       const remedy = `If it is not needed any more, delete ${path.join(TABLES, folder)}`
-      health.warn(
-        `It has ${nameOf(folder)}, which no process of this host has opened with the option persist. ${remedy}`,
-      )
+      health.warn(`It has ${nameOf(folder)}, which no process of this host stores. ${remedy}`)
+    }
+    for (const folder of unused.filter(one => one.startsWith('counters='))) {
+      const count = yield* countKeys(new TableFiles(fs, this.#root, folder), this.#deps)
+      if (count === 0 && isUnused(folder)) fs.remove(path.join(this.#root, folder))
     }
   }
+}
+
+function isMap(folder: string): boolean {
+  return folder.startsWith('map=')
 }
 
 /** Some file systems ignore the case of letters, or refuse a colon. */
