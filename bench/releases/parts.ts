@@ -83,7 +83,7 @@ function keyv(host: Host): Application {
 }
 
 function rateLimit({ library, cluster }: Host): Application {
-  const store = new library.RateLimitStore({ cluster })
+  const store = new library.RateLimitStore({ cluster, prefix: 'hits', exact: false, window: 'aligned' })
   store.init({ windowMs: 366 * 24 * HOUR_MS })
   return {
     write: (key, _version, previous) => store.increment(key).then(() => previous + 1),

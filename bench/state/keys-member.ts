@@ -47,7 +47,7 @@ serve<KeysOrders>({
     const app = express()
     const limiter = (prefix: 'sum' | 'exact'): ((number: number) => Promise<unknown>) => {
       const sendCommand = (name: string, ...rest: string[]) => client?.call(name, ...rest) as Promise<number>
-      const exact = prefix === 'exact' ? ({ exact: true, window: 'first-hit' } as const) : {}
+      const exact = prefix === 'exact' ? {} : ({ exact: false, window: 'aligned' } as const)
       const hits: Store = cluster
         ? new RateLimitStore({ cluster, prefix, ...exact })
         : new RedisStore({ prefix, sendCommand })

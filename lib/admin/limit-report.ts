@@ -40,7 +40,7 @@ export function nearlyFullOf(status: MemberStatus): string[] {
     )
     .map(
       limit =>
-        `${status.name} uses ${Math.floor(usageOf(limit) * 100)} % of its limit for ${limit.title.replace(/^number/, 'the number')}`,
+        `${status.name} uses ${Math.floor(usageOf(limit) * 100)} % of its limit for ${limit.title.replace(/^(number|Keyv)/, 'the $1')}`,
     )
 }
 

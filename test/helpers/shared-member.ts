@@ -43,8 +43,8 @@ serve<SharedMember>({
     cluster.channel.on('message', value => sizes.push((value as Buffer).length))
     cluster.leader('jobs', { quorum: 2 })
     cache = new KeyvTribeline({ cluster, ...PATIENT })
-    limit = new RateLimitStore({ cluster })
-    exact = new RateLimitStore({ cluster, prefix: 'exact', exact: true })
+    limit = new RateLimitStore({ cluster, exact: false })
+    exact = new RateLimitStore({ cluster, prefix: 'exact' })
     for (const store of [limit, exact]) store.init({ windowMs })
     await startDeployer({
       cluster,

@@ -51,8 +51,17 @@ class Site extends PersistHosts {
   }
 
   /** Stops the processes one after the other. Those that remain go on writing. */
-  async stop(): Promise<void> {
-    for (const name of this.#random.chance(0.5) ? this.#running : this.#running.toReversed()) await this.#drain(name)
+  async stop(isNewestFirst = this.#random.chance(0.5)): Promise<void> {
+    for (const name of isNewestFirst ? this.#running.toReversed() : this.#running) await this.#drain(name)
+  }
+
+  /** Stops the processes of these hosts at once. */
+  async quit(hosts = 'abcd'): Promise<void> {
+    const names = this.#running.filter(name => hosts.includes(name[0]!))
+    this.#steps.push(`quit ${names}`)
+    await this.done(Promise.all(names.map(name => this.sim.node(name).leave())))
+    for (const name of names) this.sim.crash(name)
+    this.#running = this.#running.filter(name => !names.includes(name))
   }
 
   async crash(): Promise<void> {
@@ -99,6 +108,14 @@ class Site extends PersistHosts {
       const lost = before.filter(code => this.#live.has(code) && !keys().includes(code))
       assert.deepEqual(lost, [], this.#story)
     }
+  }
+
+  /** Whether each process knows that its peers store the map. A start waits for the folders that it knows of. */
+  get knowsFolders(): boolean {
+    const peers = this.#running.flatMap(name => [
+      ...this.sim.node(name).map('codes').stored.shared.peers.hosts.values(),
+    ])
+    return peers.every(({ state }) => state.folder !== undefined)
   }
 
   get #story(): string {
@@ -166,6 +183,38 @@ async function restart(site: Site, hosts: string, [versions, mustKeep]: (typeof 
   }
 }
 
+/** Histories that chance rarely produces. The site checks at each step that no deleted key is back. */
+const HISTORIES: Record<string, (site: Site) => Promise<void>> = {
+  async 'a host with current files joins a group that was rolled back'(site) {
+    await site.start('a', 'new')
+    await site.work()
+    await site.quit()
+    await site.start('b', 'old')
+    await site.start('a', 'new')
+    await site.work()
+    await site.stop(true)
+    await site.start('ab', 'new')
+  },
+  async 'a host has only copied the map before the rollback'(site) {
+    await site.start('a', 'new')
+    await site.work()
+    await site.start('b', 'new')
+    await site.quit()
+    await site.start('ab', 'old')
+    await site.work()
+    await site.stop()
+    await site.start('ab', 'new')
+  },
+  async 'an idle group learns which folders have the map'(site) {
+    await site.start('ab', 'old')
+    await site.work()
+    await site.start('cd', 'new')
+    await site.quit('ab')
+    await site.sim.run(3_000)
+    assert.ok(site.knowsFolders)
+  },
+}
+
 /** `dist`: the build of the last release. */
 export async function checkStoredMaps(dist: string, seed: number): Promise<void> {
   const [{ createCluster }, ...parts] = await Promise.all(
@@ -176,5 +225,6 @@ export async function checkStoredMaps(dist: string, seed: number): Promise<void>
   const old = { createCluster, folders: Object.assign({}, ...parts) }
   const random = new SimRandom(`plan ${seed}`)
   for (const hosts of ['a', 'aa', 'ab', 'aabc']) await wander(new Site(seed, old), hosts, random)
+  for (const history of Object.values(HISTORIES)) await history(new Site(seed, old))
   for (const row of RESTARTS) await restart(new Site(seed, old), random.pick(['a', 'aa', 'ab']), row)
 }

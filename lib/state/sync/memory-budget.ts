@@ -39,7 +39,7 @@ export class MemoryBudget {
     return largest
   }
 
-  /** Infinity for a map that does not share this budget. A kept store gets half of what the other kept ones leave, so none locks another out. */
+  /** Infinity for a plain map. A kept store gets half of what the other kept ones leave, so that none locks another out. */
   maxBytesOf(part: Evictable): number {
     if (this.kept.has(part)) return Math.max(0, Math.floor((this.maxBytes - bytesOf(this.kept) + part.bytes) / 2))
     return this.parts.has(part) ? this.maxBytes : Infinity

@@ -15,6 +15,8 @@ const REST_MS = 2
 const SLICE_BYTES = { first: 500, more: 25, most: 6_000 }
 /** A slice also ends after this time, because listeners and code that is not compiled yet can be slow. */
 const SLICE_MS = 5
+/** So many rows without a value make room for one write at most. They take more memory than the largest value. */
+const UNUSED_MAX = 20_000
 /** About what a row takes besides its block. */
 const ROW_BYTES = 100
 
@@ -87,7 +89,7 @@ export class Upkeep implements Evictable {
   /** Whether a new key fits, once rows without a value have made room. */
   hasRoom(): boolean {
     const { budget } = this.#deps
-    for (let left = SLICE; budget.isFull(this); left--) if (left === 0 || !this.#freeUnused()) return false
+    for (let left = UNUSED_MAX; budget.isFull(this); left--) if (left === 0 || !this.#freeUnused()) return false
     return true
   }
 

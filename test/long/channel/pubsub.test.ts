@@ -371,3 +371,20 @@ test('the notes of pubsub keep their bytes', t => {
   const causes = [{ publisher: Buffer.from([1]), number: 2, ageMs: 3 }]
   t.is(Buffer.from(encodeNote({ batch: { causes } })).toString('hex'), '0a091a070a010110021803')
 })
+
+test('pubsub: each subscriber gets a value of its own', async t => {
+  const group = new StateGroup()
+  const buses = (await group.inOrder('a', 'b')).map(member => member.pubsub<{ tags: string[]; bytes: Buffer }>('shop'))
+  const offers: unknown[] = []
+  for (const bus of [...buses, ...buses]) {
+    bus.subscribe('offers', offer => {
+      offer.tags.push('seen')
+      offer.bytes[0]!++
+      offers.push(offer)
+    })
+  }
+  await group.run(1_000)
+  buses[0]!.publish('offers', { tags: [], bytes: Buffer.of(1) })
+  await group.run(1_000)
+  t.deepEqual(offers, Array(4).fill({ tags: ['seen'], bytes: Buffer.of(2) }))
+})

@@ -8,7 +8,7 @@ import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
 
 const YEAR = { windowMs: 366 * 86_400_000 }
 const CODES = 'tribeline-tables/map=codes'
-const codesOf = (cluster: Cluster): ReplicatedMap<unknown> => cluster.map('codes', { persist: true })
+const codesOf = (cluster: Cluster): ReplicatedMap<unknown> => cluster.map('codes')
 const openAll = (cluster: Cluster): Promise<unknown> =>
   Promise.all([codesOf(cluster).ready, cluster.counters('hits').ready])
 
@@ -19,11 +19,11 @@ function filesOf(hosts: PersistHosts, folder: string, ending: string): string[] 
     .filter(file => file.endsWith(ending))
 }
 
-test('counters and maps that opt in survive a crash of all processes, and lifetimes keep running', async t => {
+test('counters and maps survive a crash of all processes unless they opt out, and lifetimes keep running', async t => {
   const parts = (cluster: Cluster) =>
     [
       codesOf(cluster),
-      cluster.map('cache'),
+      cluster.map('cache', { persist: false }),
       cluster.counters('hits'),
       cluster.counters('Volatile', { persist: false }),
     ] as const
@@ -47,7 +47,7 @@ test('counters and maps that opt in survive a crash of all processes, and lifeti
   t.deepEqual([after[0].size, hosts.warnings], [0, []])
 })
 
-test('a deployment of the only process keeps the blocks of a limiter and a persisted Keyv, unless they opt out', async t => {
+test('a deployment of the only process keeps the blocks of a limiter and the keys of Keyv, unless they opt out', async t => {
   const hosts = new PersistHosts(1)
   const serve = async (name: string, guesses: number): Promise<unknown[]> => {
     const [cluster] = (await hosts.started(name)) as [Cluster]
@@ -56,7 +56,9 @@ test('a deployment of the only process keeps the blocks of a limiter and a persi
       new RateLimiterTribeline(rule),
       new RateLimiterTribeline({ ...rule, prefix: 'other', persist: false }),
     ]
-    const caches = [new KeyvTribeline({ cluster, persist: true }), new KeyvTribeline({ cluster, name: 'other' })]
+    const caches = [{}, { name: 'tokens', persist: true }, { name: 'other', persist: false }].map(
+      options => new KeyvTribeline({ cluster, ...options }),
+    )
     const attempt = (limiter: RateLimiterTribeline): Promise<string> =>
       limiter.consume('ann').then(
         () => 'allowed',
@@ -69,8 +71,8 @@ test('a deployment of the only process keeps the blocks of a limiter and a persi
     await hosts.done(cluster.drain({ graceMs: 0 }))
     return [...attempts, ...cached]
   }
-  t.deepEqual(await serve('a1', 5), ['blocked', 'blocked', undefined, undefined])
-  t.deepEqual(await serve('a2', 1), ['blocked', 'allowed', 'a1', undefined])
+  t.deepEqual(await serve('a1', 5), ['blocked', 'blocked', undefined, undefined, undefined])
+  t.deepEqual(await serve('a2', 1), ['blocked', 'allowed', 'a1', 'a1', undefined])
 })
 
 test('a name is persisted although the holder has not opened it, and one that nobody opens stays and causes a warning', async t => {
@@ -87,14 +89,36 @@ test('a name is persisted although the holder has not opened it, and one that no
   t.deepEqual([...codesOf((await hosts.started('a2'))[0]!)], [['code', 1]])
 })
 
-test('a process that opens a stored map without persist warns', async t => {
+test('a process that opens a stored map with persist: false warns, and the keys that it deletes do not return', async t => {
   const hosts = new PersistHosts(1)
-  const [a1, a2] = await hosts.started('a1', 'a2')
-  await hosts.done(codesOf(a1!).setAcked('code', 1))
-  for (const name of ['other', 'codes']) a2!.map(name)
-  t.regex(
-    hosts.warnings.join('|'),
-    /^a2: It has map:codes, but this process opens that without the option persist[^|]*$/,
+  const run = async (name: string, persist: false | undefined): Promise<string[]> => {
+    const [cluster] = (await hosts.started(name)) as [Cluster]
+    const codes = cluster.map('codes', { persist })
+    await hosts.done(codes.ready)
+    const found = [...codes.keys()]
+    await hosts.done(Promise.all([codes.deleteAcked('a1'), codes.setAcked(name, 1)]))
+    await hosts.done(cluster.drain({ graceMs: 0 }))
+    return found
+  }
+  await run('a1', undefined)
+  await run('a2', false)
+  t.deepEqual([await run('a3', undefined), await run('a4', undefined)], [[], ['a3']])
+  t.is(hosts.warnings.length, 2)
+  t.regex(hosts.warnings[0]!, /^a2: It has map:codes, but this process opens that with persist: false/)
+  t.regex(hosts.warnings[1]!, /^a3: The stored keys of map:codes are set aside in tribeline-old-tables/)
+})
+
+test('counters that nobody opens are deleted without a warning, once their windows are over', async t => {
+  const hosts = new PersistHosts(1)
+  const [a1] = (await hosts.started('a1')) as [Cluster]
+  for (const windowMs of [60_000, 3_600_000])
+    await hosts.done(a1.counters(`for-${windowMs}`).add('ann', 1, { windowMs, window: 'first-hit', exact: true }))
+  await hosts.crashAll()
+  await hosts.started('a2')
+  await hosts.sim.run(200_000)
+  t.deepEqual(
+    [hosts.folder().volume.files('tribeline-tables'), hosts.warnings],
+    [['tribeline-tables/counters=for-3600000'], []],
   )
 })
 

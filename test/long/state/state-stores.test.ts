@@ -11,8 +11,7 @@ import { RateLimitStore } from '../../../lib/state/rate-limit.js'
 import { loopbackGroup, until } from '../../helpers/loopback-cluster.js'
 import { StateGroup } from '../../helpers/state-group.js'
 
-/** No window may end during a test. */
-const windowMs = [20, 21].map(days => days * 86_400_000 + 7).find(ms => ms - (Date.now() % ms) > 600_000) as number
+const windowMs = 900_000
 
 for (const [version, Class] of [
   [5, Keyv],
@@ -61,9 +60,7 @@ for (const [version, limit] of [
 ] as const) {
   test(`express-rate-limit ${version}: two servers share a limit, and a success is taken back`, async t => {
     const join = loopbackGroup(t)
-    const stores = (await Promise.all([join('a'), join('b')])).map(
-      cluster => new RateLimitStore({ cluster, exact: true }),
-    )
+    const stores = (await Promise.all([join('a'), join('b')])).map(cluster => new RateLimitStore({ cluster }))
     const apps = stores.map(store =>
       express().use(
         limit({ windowMs, limit: 2, store, keyGenerator: () => 'ann', skipSuccessfulRequests: true }),
@@ -77,6 +74,27 @@ for (const [version, limit] of [
     t.deepEqual(
       [await statusOf(1, '/wrong'), await statusOf(0, '/wrong'), await statusOf(1, '/right')],
       [401, 401, 429],
+    )
+  })
+
+  test(`express-rate-limit ${version}: limiters without a prefix count apart if their numbers differ`, async t => {
+    const cluster = await loopbackGroup(t)('a')
+    const limiters = [{ limit: 100 }, { max: 2 }, { limit: 2, windowMs: 60_000 }, { limit: () => 2 }, { limit: 1e21 }]
+    const stores = limiters.map(() => new RateLimitStore({ cluster }))
+    const errors: unknown[] = []
+    const options = {
+      windowMs,
+      keyGenerator: () => 'ann',
+      ...(version === 8 && { logger: { warn() {}, error: (error: unknown) => errors.push(error) } }),
+    }
+    const chain = limiters.map((more, at) => limit({ ...options, ...more, store: stores[at]! }))
+    const app = express().use(...chain, (_, res) => res.sendStatus(200))
+    const statuses = []
+    for (let n = 0; n < 3; n++) statuses.push((await request(app).get('/')).status)
+    t.deepEqual([statuses, errors], [[200, 200, 429], []])
+    t.deepEqual(
+      stores.map(({ prefix }) => prefix),
+      ['rl:900000:100', 'rl:900000:2', 'rl:60000:2', 'rl:900000', 'rl:900000:1e21'],
     )
   })
 }
@@ -105,4 +123,40 @@ test('the stores refuse a wrong option at once, although their cluster starts la
     t.throws(() => new RateLimitStore({ cluster, ...wrong } as never), { code: 'INVALID_OPTION' })
   for (const windowMs of [0, Number.NaN, Infinity])
     t.throws(() => new RateLimitStore({ cluster }).init({ windowMs }), { message: /^Option windowMs/ })
+})
+
+test('by default, a limit of 5 admits 5 of 40 parallel attempts on four servers, in a window from the first hit', async t => {
+  const group = new StateGroup()
+  const members = await group.inOrder('a', 'b', 'c', 'd')
+  const stores = members.map(
+    (cluster, at) => new RateLimitStore({ cluster: at === 0 ? Promise.resolve(cluster) : cluster }),
+  )
+  for (const store of stores) store.init({ windowMs, limit: 5 })
+  const passing = async (): Promise<number> => {
+    const hits = Promise.all(Array.from({ length: 40 }, (_, n) => stores[n % 4]!.increment('ann')))
+    return (await group.within(1_000, hits)).filter(({ totalHits }) => totalHits <= 5).length
+  }
+  const results = []
+  for (const ms of [2_000, windowMs - 1_000, 1_000]) results.push(await group.run(ms).then(passing))
+  t.deepEqual(results, [5, 0, 5])
+})
+
+test('a map and a Keyv store tell the remaining lifetime of a key, on every member', async t => {
+  const group = new StateGroup()
+  const [a, b] = await group.inOrder('a', 'b')
+  const [here, there] = [a, b].map(cluster => Object.assign(new KeyvTribeline({ cluster }), { namespace: 'codes' }))
+  const [map, copy] = [a.map('codes'), b.map('codes')]
+  await group.run(1_000)
+  for (const [key, ttlMs] of Object.entries({ long: 60_000, short: 5_000, endless: undefined })) {
+    map.set(key, 1, { ttlMs })
+    void here!.set(key, 1, ttlMs)
+  }
+  await group.run(10_000)
+  const seconds = (ms: number | undefined): number | undefined => ms && Math.round(ms / 1_000)
+  const keys = ['long', 'short', 'endless', 'missing']
+  for (const found of [
+    keys.map(key => copy.remainingTtlMs(key)),
+    await Promise.all(keys.map(key => there!.remainingTtlMs(key))),
+  ])
+    t.deepEqual(found.map(seconds), [50, undefined, Infinity, undefined])
 })

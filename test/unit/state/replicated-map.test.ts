@@ -259,10 +259,17 @@ test('undefined is a value like any other', t => {
   t.deepEqual(events, [['set', 'k', undefined, 'remote']])
 })
 
-test('a key that is no string is refused', t => {
+test('a key that is no string is refused', async t => {
   const map = new ReplicatedMap(new Group().join('a'))
-  for (const key of [1, undefined, ['a']]) t.throws(() => map.set(key as never, 1), { message: /key must be a string/ })
-  t.is(map.size, 0)
+  const refusal = { code: 'INVALID_OPTION', message: /key must be a string/ }
+  map.set('1', 'kept')
+  for (const key of [1, undefined, ['1']] as never[]) {
+    for (const method of ['get', 'has', 'delete', 'remainingTtlMs'] as const) t.throws(() => map[method](key), refusal)
+    t.throws(() => map.set(key, 1), refusal)
+    await t.throwsAsync(map.setAcked(key, 1), refusal)
+    await t.throwsAsync(map.deleteAcked(key), refusal)
+  }
+  t.deepEqual([...map], [['1', 'kept']])
 })
 
 test('the store for Keyv replaces the old value also if the time is endless or over', async t => {
