@@ -14,7 +14,7 @@ const [local, other] = [member('a', 1), member('b', 2)]
 
 const welcome: Welcome = {
   kind: 'welcome',
-  protocol: 1,
+  protocol: 4,
   member: other,
   incarnation: 0,
   clusterTime: 0,
