@@ -10,6 +10,6 @@ export const RECIPES: readonly string[] = readFileSync('lib/docs/guides/replacin
 /** Runs the first `mjs` block of a section, without its imports and its application. Returns the value of the expression `result`. */
 export function runRecipe<T>(title: string, cluster: Cluster, result: string): T {
   const [, code = ''] = /```mjs\n(.*?)```/s.exec(RECIPES.find(text => text.startsWith(title))!)!
-  const body = `${code.replace(/^import .*|^await app.*/gm, '')}\nreturn ${result}`
+  const body = `${code.replace(/^import .*|^(await|if) .*\bapp\..*/gm, '')}\nreturn ${result}`
   return new Function('cluster', 'hash', 'randomBytes', body)(cluster, hash, randomBytes)
 }
