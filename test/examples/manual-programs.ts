@@ -12,7 +12,9 @@ import { APPLICATION_BLOCKS, tryApplication } from './manual-application.js'
 import { tryBetterAuth } from './manual-better-auth.js'
 import { type Block, blocksOf, manualBlocks, SCRIPTS, scriptOf, TYPED_SERVER } from './manual-blocks.js'
 import { tryHapi } from './manual-hapi.js'
+import { tryClaims, tryFastifyLimit, tryLoginCodes } from './manual-keys.js'
 import { tryLocks } from './manual-locks.js'
+import { tryNestJs, tryQueues } from './manual-nestjs.js'
 
 const ROOT = 'node_modules/tribeline'
 const allBlocks = manualBlocks(ROOT)
@@ -485,9 +487,15 @@ else {
   writeFileSync('conf/server.xml', SERVER_XML)
   shell(codeOf('file-distribution.md sh 1'))
   if (isChosen('application')) await tryApplication(codeOf)
-  if (isChosen('better-auth')) await tryBetterAuth(codeOf)
-  if (isChosen('hapi')) await tryHapi(codeOf('replacing-redis.md mjs 5'))
-  if (isChosen('locks')) await tryLocks(codeOf('replacing-redis.md mjs 6'), postgres)
+  const recipe = (block: string): string => codeOf(`replacing-redis.md ${block}`)
+  if (isChosen('recipe login codes')) await tryLoginCodes(recipe('mjs 1'))
+  if (isChosen('recipe queues')) await tryQueues(recipe('js 1'), recipe('ts 1'))
+  if (isChosen('recipe nestjs')) await tryNestJs(recipe('ts 2') + recipe('ts 3'))
+  if (isChosen('recipe fastify')) await tryFastifyLimit(recipe('mjs 2'))
+  if (isChosen('recipe better-auth')) await tryBetterAuth(codeOf)
+  if (isChosen('recipe hapi')) await tryHapi(recipe('mjs 5'))
+  if (isChosen('recipe locks')) await tryLocks(recipe('mjs 6'), postgres)
+  if (isChosen('recipe claims')) await tryClaims(recipe('mjs 7'))
   if (isChosen('tokens')) tryTokens()
   for (const page of Object.keys(SCRIPTS).filter(isChosen)) tryScript(page)
   for (const block of blocks.filter(({ name }) => isChosen(name))) {

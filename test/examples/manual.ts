@@ -1,7 +1,7 @@
 /**
  * Installs the package as the README says, and runs the blocks of all pages. They use the default ports and multicast, so they get
  * a network namespace of their own. Their processes end with it. With the argument `readme`, only the README's blocks run, and with
- * `deno` its program runs on Deno. Any other argument chooses the trials whose names contain it, such as `logins.md` or `application`.
+ * `deno` its program runs on Deno. Any other argument chooses the trials whose names contain it, such as `logins.md` or `recipe`.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -23,6 +23,8 @@ const PACKAGES =
   'keyv express-rate-limit express-session socket.io fastify @fastify/cookie @fastify/session koa koa-session hono '
     .concat('@hono/node-server ws redis connect-redis pg classic-level rate-limiter-flexible lru-cache')
     .concat(' prom-client supertest better-auth bullmq express-openid-connect @hapi/hapi @hapi/yar typescript ts7')
+    .concat(' @fastify/rate-limit fastify4 fastify-rate-limit9 cache-manager @nestjs/cache-manager @nestjs/bullmq')
+    .concat(' @nestjs/common @nestjs/core @nestjs/platform-express @nestjs/throttler')
     .concat(' @types/node @types/express @types/express-session @types/pg @types/supertest')
     .split(' ')
 
@@ -33,6 +35,12 @@ const VERSIONS = {
   'express-openid-connect': '^3.4.0',
   '@hapi/hapi': '^21.4.0',
   '@hapi/yar': '^11.0.0',
+  '@fastify/rate-limit': '^11.3.1',
+  fastify4: 'npm:fastify@^4.29.1',
+  'fastify-rate-limit9': 'npm:@fastify/rate-limit@^9.1.0',
+  'cache-manager': '^7.2.12',
+  '@nestjs/cache-manager': '^12.0.6',
+  '@nestjs/bullmq': '^12.0.2',
 }
 
 function checkLinks(root: string): void {
