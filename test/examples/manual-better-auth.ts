@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
+import { memberOf } from './manual-process.js'
 
 const ROUNDS = 20
 const FIRST_PORT = 8_080
@@ -19,9 +20,7 @@ import { getMigrations } from 'better-auth/db/migration'
 import { toNodeHandler } from 'better-auth/node'
 import { magicLink } from 'better-auth/plugins/magic-link'
 import pg from 'pg'
-import { createCluster, readSecrets } from 'tribeline'
-const cluster = await createCluster({ group: 'better-auth', secret: readSecrets(process.env.CLUSTER_SECRET) })
-const options = {
+${memberOf('better-auth')}const options = {
   baseURL: '${ORIGIN}',
   secret: process.env.SESSION_SECRET,
   telemetry: { enabled: false },
@@ -132,9 +131,9 @@ export async function tryBetterAuth(codeOf: (name: string) => string): Promise<v
     await check(0, true)
     await start(1)
     await check(1, true)
-    // Now only the database has the session.
+    // Now only the database has the session, although the members have folders.
     await Promise.all(children.map(kill))
-    await start(0)
+    await Promise.all([0, 1].map(start))
     await check(0, false)
     console.log('PASS better-auth')
   } finally {

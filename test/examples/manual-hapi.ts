@@ -27,7 +27,7 @@ async function flood() {
 /** A host waits at its start only for the hosts that its stored map names. It writes that list about a second after they meet. */
 async function untilFirstHostKnowsSecond(): Promise<void> {
   const [id] = /\w{32}/.exec(readFileSync('hapi8081/tribeline-folder', 'utf8'))!
-  const args = ['-rqF', '--include=*.snapshot', id, 'hapi8080']
+  const args = ['-rqF', '--include=*.snapshot', id, 'hapi8080/tribeline-tables/map=hapi']
   await until('the stored map names the other host', 60_000, async () => spawnSync('grep', args).status === 0)
 }
 

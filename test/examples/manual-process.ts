@@ -25,7 +25,8 @@ interface Reply {
 
 /** The lines that make a member of `group`. Each value of `PORT` has a `persist` folder of its own. */
 export const memberOf = (group: string): string => `import { createCluster, readSecrets } from 'tribeline'
-const cluster = await createCluster({ group: '${group}', secret: readSecrets(process.env.CLUSTER_SECRET), persist: '${group}' + process.env.PORT })
+const secret = readSecrets(process.env.CLUSTER_SECRET)
+const cluster = await createCluster({ group: '${group}', secret, persist: '${group}' + process.env.PORT })
 `
 
 /** A process that runs a recipe, and then evaluates the expressions that a trial sends. */
