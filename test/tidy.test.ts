@@ -24,6 +24,7 @@ const FOLDERS = [
   'replication/repair',
   'replication',
   'state/deploy',
+  'state/election',
   'state/table',
   'state/sync',
   'state/entries',

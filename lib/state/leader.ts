@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer'
+import type { EventEmitter } from 'node:events'
 import { Emitter } from '../base/emitter.js'
 import { ListenerGuard } from '../base/listener-guard.js'
 import type { Clock, Timer } from '../base/runtime/runtime.js'
@@ -6,11 +7,11 @@ import { Warnings } from '../base/warnings.js'
 import type { Member, MemberId } from '../channel/membership/member.js'
 import type { DeliveryOutcome, SendReceipt, Topic, TopicListener } from '../channel/topic.js'
 import { unlessStopped } from '../channel/unless-stopped.js'
+import { Ballot, VOTE_MS } from './election/ballot.js'
+import type { HostCount } from './election/host-count.js'
+import { RESPONSE_MS, Round } from './election/round.js'
 
 const ASK_EVERY_MS = 1_000
-const RESPONSE_MS = 2_000
-/** How long a vote binds the member that gave it. */
-const VOTE_MS = 5_000
 /** Counted from the request for votes. It is shorter than a vote, because clocks run at different rates. */
 const LEASE_MS = VOTE_MS - 500
 /** If the wall clock gains this much, the machine may have been suspended, and the lease cannot be measured. */
@@ -26,14 +27,14 @@ const MESSAGE_BYTES = 11
 export interface LeaderOptions {
   /**
    * How many votes a leader needs, its own included. It must be more than half of the largest number of members that have this name open
-   * at a time. Then there are never two leaders. Default 0: each side of a network partition has one.
+   * at a time. Then there are never two leaders. Default 0: a leader must reach at least half of the hosts.
    */
   readonly quorum?: number | undefined
 }
 
 /** Events of a {@link Leader}. */
 export interface LeaderEvents {
-  /** This member leads until the signal aborts. */
+  /** This member leads until the signal aborts. If its term has begun without a listener, the first one is still called. */
   elected: [signal: AbortSignal]
   /** A listener of another event threw or rejected. Without a listener for this event, the error is a warning. */
   listenerError: [error: unknown, event: string]
@@ -43,6 +44,7 @@ export interface LeaderEvents {
 export interface LeaderDeps {
   readonly clock: Clock
   readonly quorum: number
+  readonly hosts: Pick<HostCount, 'shareOf'>
   openTopic(listener: TopicListener): Topic
   /** False once this member drains. */
   mayLead(): boolean
@@ -53,11 +55,12 @@ export interface LeaderDeps {
  * Chooses one of the members that have opened a name: the oldest (Tribes: the coordinator). It asks all others once a second, and
  * their acknowledgements are their votes. A member that hears an older one stays silent.
  *
- * A member that reaches too few for a quorum only probes (Raft: pre-vote). Otherwise it would bind votes that a younger one needs.
+ * A member that reaches too few for a quorum, or without one less than half of the hosts, only probes (Raft: pre-vote).
+ * Otherwise it would bind votes that a younger one needs.
  *
  * @example
  * ```ts
- * const jobs = cluster.leader('jobs', { quorum: 2 })
+ * const jobs = cluster.leader('jobs')
  * jobs.on('elected', signal => signal.addEventListener('abort', () => console.log('no longer the leader')))
  * ```
  */
@@ -70,7 +73,14 @@ export class Leader extends Emitter<LeaderEvents> {
   readonly #reachedAtMs = new Map<MemberId, number>()
   /** Responses count only while the campaign lasts in which they were requested. */
   #campaign: object | undefined
+  /** Without a quorum: whether it has last reached less than half of the hosts. */
+  #isInMinority = false
+  /** Since when it would have heard of another leader. */
+  #listensSinceMs: number
+  #tickedAt: { readonly wallMs: number; readonly monotonicMs: number }
   #term: AbortController | undefined
+  /** The last term of which a listener was told. */
+  #announced: AbortSignal | undefined
   #leaseEndMs = -Infinity
   /** The wall clock less the monotonic one, when the lease was requested. */
   #leaseOffsetMs = 0
@@ -86,9 +96,16 @@ export class Leader extends Emitter<LeaderEvents> {
     this.#deps = deps
     this.#topic = deps.openTopic({
       receive: (payload, from) => this.#receive(Buffer.from(payload), from),
-      memberDisappeared: ({ id }) => this.#ballot.gone(id) && this.#askIn(0),
+      memberDisappeared: ({ id }) => {
+        // Without votes that bind, only the wait keeps the next term from overlapping that of an isolated leader.
+        if ((deps.quorum > 0 || this.#topic.group.hasEnded(id)) && this.#ballot.gone(id)) this.#askIn(0)
+      },
     })
     this.#ballot = new Ballot(deps.quorum > 0, deps.clock.monotonic())
+    this.#listensSinceMs = this.#ballot.openedAtMs
+    this.#tickedAt = { wallMs: deps.clock.wall(), monotonicMs: this.#ballot.openedAtMs }
+    const emitter = this as EventEmitter
+    emitter.on('newListener', event => event === 'elected' && this.#announce())
     this.#askIn(0)
   }
 
@@ -149,23 +166,75 @@ export class Leader extends Emitter<LeaderEvents> {
 
   #ask(): void {
     const { clock, quorum, mayLead } = this.#deps
-    const { local, members } = this.#topic
     const wallMs = clock.wall()
     const askedAtMs = clock.monotonic()
-    if (!mayLead() || this.#ballot.isNew(askedAtMs) || this.#ballot.knowsOlder(local.id, askedAtMs)) return
-    if (!this.#reachesQuorum()) return this.#probe()
+    // After a stall or a suspension, another member may lead without this one having heard of it.
+    if (Math.max(wallMs - this.#tickedAt.wallMs, askedAtMs - this.#tickedAt.monotonicMs) >= LEASE_MS)
+      this.#listensSinceMs = askedAtMs
+    this.#tickedAt = { wallMs, monotonicMs: askedAtMs }
+    if (!mayLead() || this.#ballot.isNew(askedAtMs)) return
+    if (this.#isInMinority) return this.#probeHosts()
+    if (this.#ballot.knowsOlder(this.#topic.local.id, askedAtMs)) return
+    if (quorum === 0) this.#askHosts(askedAtMs, wallMs)
+    else if (this.#reachesQuorum()) this.#askQuorum(askedAtMs, wallMs)
+    else this.#probeQuorum()
+  }
+
+  /** It leads if half of the hosts respond, and no member objects. */
+  #askHosts(askedAtMs: number, wallMs: number): void {
     const sentAtMs = this.#nextStamp()
     const campaign = (this.#campaign ??= {})
-    // Without a quorum, it leads if no member objects.
-    let missing = quorum || members.length + 1
+    this.#ballot.vote(this.#topic.local.id, sentAtMs, askedAtMs)
+    this.#poll(REQUEST, sentAtMs, ({ responded, isRefused, pending }, share) => {
+      if (this.#campaign !== campaign) return
+      if (share >= 0.5) {
+        if (!isRefused && (this.isLeader || !this.#mayHaveRival(responded, share))) this.#renew(askedAtMs, wallMs)
+      } else if (pending === 0 && !this.isLeader) {
+        this.#isInMinority = true
+        this.resign()
+      }
+    })
+  }
+
+  /** Silence is no consent: a member that has not responded may lead, until it has not asked for as long as a lease can last. */
+  #mayHaveRival(responded: ReadonlySet<MemberId>, share: number): boolean {
+    const { local, members } = this.#topic
+    const nowMs = this.#deps.clock.monotonic()
+    if (this.#ballot.candidates(nowMs).some(id => id !== local.id && !responded.has(id))) return true
+    return nowMs < this.#listensSinceMs + VOTE_MS && (share < 1 || members.some(({ id }) => !responded.has(id)))
+  }
+
+  #probeHosts(): void {
+    this.#poll(PROBE, 0, (_round, share) => {
+      if (share < 0.5 || !this.#isInMinority || this.#isClosed) return
+      this.#isInMinority = false
+      this.#listensSinceMs = this.#deps.clock.monotonic()
+      this.#askIn(0)
+    })
+  }
+
+  /** `judge` gets the share of the hosts that have responded, and may be called several times. */
+  #poll(kind: number, sentAtMs: number, judge: (round: Round, share: number) => void): void {
+    const { clock, hosts } = this.#deps
+    const message = this.#message(kind, sentAtMs)
+    unlessStopped(
+      () => new Round(clock, this.#topic, message, LEASE_MS, round => judge(round, hosts.shareOf(round.responded))),
+    )
+  }
+
+  #askQuorum(askedAtMs: number, wallMs: number): void {
+    const { clock, quorum } = this.#deps
+    const { local, members } = this.#topic
+    const sentAtMs = this.#nextStamp()
+    const campaign = (this.#campaign ??= {})
+    let missing = quorum
     const count = (isFor: boolean): void => {
       if (isFor && --missing === 0 && this.#campaign === campaign) this.#renew(askedAtMs, wallMs)
     }
     for (const { id } of members) {
       this.#send(REQUEST, sentAtMs, id, ({ applied, faulty }) => {
-        const isRefused = faulty[0]?.reason === 'deferred'
-        if (applied > 0 || isRefused) this.#reachedAtMs.set(id, clock.monotonic())
-        count(quorum > 0 ? applied > 0 : !isRefused)
+        if (applied > 0 || faulty[0]?.reason === 'deferred') this.#reachedAtMs.set(id, clock.monotonic())
+        count(applied > 0)
       })
     }
     count(this.#ballot.vote(local.id, sentAtMs, askedAtMs))
@@ -177,7 +246,7 @@ export class Leader extends Emitter<LeaderEvents> {
     return this.#reachedAtMs.size + 1 >= this.#deps.quorum
   }
 
-  #probe(): void {
+  #probeQuorum(): void {
     this.resign()
     for (const { id } of this.#topic.members) {
       this.#send(PROBE, 0, id, ({ applied }) => {
@@ -197,9 +266,19 @@ export class Leader extends Emitter<LeaderEvents> {
     if (!this.#isLeaseValid || this.#campaign === undefined) return
     this.#leaseTimer?.cancel()
     this.#leaseTimer = clock.setTimer(this.#leaseEndMs - clock.monotonic(), () => this.#endTerm())
-    if (this.#term !== undefined) return
-    const { signal } = (this.#term = new AbortController())
-    clock.soon(() => this.isLeader && !signal.aborted && this.#guard.emit('elected', signal))
+    this.#term ??= new AbortController()
+    this.#announce()
+  }
+
+  /** Emits `elected` once in each term, as soon as it has a listener. */
+  #announce(): void {
+    const signal = this.#term?.signal
+    if (signal === undefined || signal === this.#announced) return
+    this.#deps.clock.soon(() => {
+      if (signal !== this.signal || signal === this.#announced || this.listenerCount('elected') === 0) return
+      this.#announced = signal
+      this.#guard.emit('elected', signal)
+    })
   }
 
   #endTerm(): void {
@@ -218,7 +297,7 @@ export class Leader extends Emitter<LeaderEvents> {
     if (message.readUInt16BE(1) !== quorum) return this.#refuseOtherQuorum(name)
     if (message[0] !== REQUEST) return 'applied'
     if (id < this.#topic.local.id) this.resign()
-    else if (quorum === 0 ? mayLead() : this.#campaign !== undefined) return 'deferred'
+    else if (quorum === 0 ? mayLead() && !this.#isInMinority : this.#campaign !== undefined) return 'deferred'
     return this.#ballot.vote(id, sentAtMs, clock.monotonic()) ? 'applied' : 'deferred'
   }
 
@@ -228,62 +307,17 @@ export class Leader extends Emitter<LeaderEvents> {
     return 'deferred'
   }
 
-  #send(kind: number, atMs: number, to?: MemberId, settled?: (receipt: SendReceipt) => void): void {
+  #message(kind: number, atMs: number): Buffer {
     const message = Buffer.alloc(MESSAGE_BYTES, kind)
     message.writeDoubleBE(atMs, message.writeUInt16BE(this.#deps.quorum, 1))
+    return message
+  }
+
+  #send(kind: number, atMs: number, to?: MemberId, settled?: (receipt: SendReceipt) => void): void {
+    const message = this.#message(kind, atMs)
     // If the channel was destroyed, the lease runs out.
     unlessStopped(() =>
       this.#topic.send(message, to === undefined ? {} : { to: [to], ack: 'applied', timeoutMs: RESPONSE_MS }, settled),
     )
-  }
-}
-
-/** One member's vote for a leader. A smaller id is an older member. */
-class Ballot {
-  readonly openedAtMs: number
-  readonly #binds: boolean
-  /** When each candidate last asked. */
-  readonly #candidates = new Map<MemberId, number>()
-  /** `sentAtMs` is by the clock of the candidate. */
-  #given: { readonly to: MemberId; readonly sentAtMs: number; readonly untilMs: number } | undefined
-
-  /** `binds`: false without a quorum. */
-  constructor(binds: boolean, nowMs: number) {
-    this.#binds = binds
-    this.openedAtMs = nowMs
-  }
-
-  /** A new process does not know the vote of the one that it replaces, so it waits until that has run out. */
-  isNew(nowMs: number): boolean {
-    return this.#binds && nowMs < this.openedAtMs + VOTE_MS
-  }
-
-  knowsOlder(id: MemberId, nowMs: number): boolean {
-    return [...this.#candidates].some(([other, askedAtMs]) => other < id && nowMs < askedAtMs + VOTE_MS)
-  }
-
-  /** Returns whether the candidate gets the vote. */
-  vote(to: MemberId, sentAtMs: number, nowMs: number): boolean {
-    const given = this.#given
-    this.#candidates.set(to, nowMs)
-    if (this.isNew(nowMs) || this.knowsOlder(to, nowMs)) return false
-    if (this.#binds && given !== undefined && given.to !== to && nowMs < given.untilMs) return false
-    this.#given = {
-      to,
-      sentAtMs: given?.to === to ? Math.max(given.sentAtMs, sentAtMs) : sentAtMs,
-      untilMs: nowMs + VOTE_MS,
-    }
-    return true
-  }
-
-  /** The candidate counts none of the votes that it requested before this time. Returns whether it was one. */
-  resigned(id: MemberId, sentAtMs: number): boolean {
-    if (this.#given?.to === id && this.#given.sentAtMs < sentAtMs) this.#given = undefined
-    return this.gone(id)
-  }
-
-  /** Its vote stays, because it may only be cut off. Returns whether it was a candidate. */
-  gone(id: MemberId): boolean {
-    return this.#candidates.delete(id)
   }
 }

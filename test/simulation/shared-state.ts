@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { type Cluster, createCluster, type RpcChannel } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
+import { HalfRule } from './elections.js'
 import { PresenceModel } from './presence-model.js'
 import { PubSubLedger } from './pubsub-ledger.js'
 import { membershipOf } from './ring-seeds.js'
@@ -71,6 +72,7 @@ export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void
     runningServers()
       .filter(node => node.leader(name).isLeader)
       .map(node => node.name)
+  const halfRule = new HalfRule(sim, servers, 'any')
   function noteLeaders(): void {
     if (leaders('one').length > 1) twoLeaders ??= `two leaders at ${sim.sim.now}: ${leaders('one')}`
   }
@@ -143,6 +145,7 @@ export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void
       presence.step(node, below)
     }
     noteLeaders()
+    halfRule.check()
     await sim.run(below(150))
   }
 
@@ -154,6 +157,7 @@ export async function sharedStateRun(seed: number, quorumLess = 0): Promise<void
   )
   await sim.run(15_000)
   assert.equal(twoLeaders, undefined)
+  assert.deepEqual([...halfRule.broken], [])
   assert.deepEqual(returned, [])
   assert.deepEqual(new Set(runs.values()), new Set([1]), 'a call by key has run twice')
   const ownersOf = (node: Cluster): unknown[] => [...runs.keys()].map(key => rooms.get(node)!.owner(`${key}`)?.name)

@@ -162,7 +162,7 @@ for (const quorum of [0, 2]) {
     const { signal } = all[0]
     t.deepEqual([await leadersAfter(30_000), signal.aborted, all[1].signal.aborted], ['a', false, true])
     sim.partition(['a'], ['b', 'c'])
-    t.deepEqual([await leadersAfter(9_000), signal.aborted], quorum === 0 ? ['a,b', false] : ['b', true])
+    t.deepEqual([await leadersAfter(9_000), signal.aborted], ['b', true])
     sim.heal()
     t.is(await leadersAfter(8_000), 'a')
     sim.pause('a')

@@ -5,7 +5,7 @@ import { KeyvTribeline } from '../../../lib/state/keyv.js'
 import { readyAnswer } from '../../../lib/web/http/index.js'
 import { seeds } from '../../helpers/seed.js'
 import { StateGroup } from '../../helpers/state-group.js'
-import { electionRun } from '../../simulation/elections.js'
+import { electionRun, outageRun } from '../../simulation/elections.js'
 
 // Loaded now, because simulated time would pass while the metrics load it.
 import 'prom-client'
@@ -118,7 +118,15 @@ for (const pauseMs of [2_500, 19_000]) {
 }
 
 test('under cuts of single links, a quorum that is connected elects one leader', async t => {
-  for (const seed of seeds(4)) t.deepEqual(await electionRun(seed), [], `seed ${seed}`)
+  for (const seed of seeds(4)) t.deepEqual(await electionRun(seed, 3), [], `seed ${seed}`)
+})
+
+test('under cuts of single links, a member without a quorum leads only while it reaches half of the hosts', async t => {
+  for (const seed of seeds(6)) t.deepEqual(await electionRun(seed, 0), [], `seed ${seed}`)
+})
+
+test('without a quorum, a member that stalls or is isolated never leads beside another', async t => {
+  for (const seed of seeds(8)) t.deepEqual(await outageRun(seed), [], `seed ${seed}`)
 })
 
 test('messages and requests to all leave out a session server, also one that hangs', async t => {
