@@ -1,9 +1,9 @@
 /**
- * A job that runs every second, on one of up to three servers.
+ * A job that runs every second, on one of several servers.
  * Install: npm install ./tribeline-*.tgz
  * Set CLUSTER_SECRET in all terminals to the same output of "openssl rand -base64 32".
  * Start, in three terminals: node scheduled-job.mjs node1 8080 (and node2 8081, node3 8082)
- * Then kill the one that runs the job: another one goes on. With a single server left, none does.
+ * Then kill the one that runs the job: another one takes over.
  */
 import { createServer } from 'node:http'
 import { createCluster, readSecrets } from 'tribeline'
@@ -13,8 +13,7 @@ const [name = 'node1', port = '8080'] = process.argv.slice(2)
 const here = { membership: { bind: '127.0.0.1' }, receiver: { address: '127.0.0.1' } }
 const cluster = await createCluster({ name, secret: readSecrets(process.env.CLUSTER_SECRET), ...here })
 
-// More than half of the most servers that ever run.
-const leader = cluster.leader('report', { quorum: 2 })
+const leader = cluster.leader('report')
 const runs = cluster.map('runs')
 // A scheduler such as node-cron can take the place of the interval.
 setInterval(() => {
