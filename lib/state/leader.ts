@@ -56,7 +56,7 @@ export interface LeaderDeps {
  * their acknowledgements are their votes. A member that hears an older one stays silent.
  *
  * A member that reaches too few for a quorum, or without one less than half of the hosts, only probes (Raft: pre-vote).
- * Otherwise it would bind votes that a younger one needs.
+ * Otherwise it would take votes that a younger one needs.
  *
  * @example
  * ```ts
@@ -196,12 +196,10 @@ export class Leader extends Emitter<LeaderEvents> {
     })
   }
 
-  /** Silence is no consent: a member that has not responded may lead, until it has not asked for as long as a lease can last. */
+  /** Silence is no consent. A member that has not responded may lead, until this one has listened for longer than a lease lasts. */
   #mayHaveRival(responded: ReadonlySet<MemberId>, share: number): boolean {
-    const { local, members } = this.#topic
-    const nowMs = this.#deps.clock.monotonic()
-    if (this.#ballot.candidates(nowMs).some(id => id !== local.id && !responded.has(id))) return true
-    return nowMs < this.#listensSinceMs + VOTE_MS && (share < 1 || members.some(({ id }) => !responded.has(id)))
+    const isAnySilent = share < 1 || this.#topic.members.some(({ id }) => !responded.has(id))
+    return isAnySilent && this.#deps.clock.monotonic() < this.#listensSinceMs + VOTE_MS
   }
 
   #probeHosts(): void {

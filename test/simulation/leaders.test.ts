@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import test from 'ava'
 import { AdminService } from '../../lib/admin/index.js'
-import { type Cluster, createCluster, type Leader } from '../../lib/index.js'
+import { type Cluster, type ClusterOptions, createCluster, type Leader } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import type { SimHost } from '../../lib/testing/sim-process.js'
 import { SEED } from '../helpers/seed.js'
@@ -13,12 +13,11 @@ const FORGET_MS = 60_000
  * the host `a`. The process `a+` has the member name `a` and another address.
  */
 class Site extends SimCluster<Cluster> {
-  constructor(forgetMemberAfterMs = 3_600_000) {
+  constructor(membership: ClusterOptions['membership'] = {}) {
     super({
       seed: SEED,
       async launch({ name, runtime }) {
         const mode = name.startsWith('client') ? 'client' : 'member'
-        const membership = { forgetMemberAfterMs }
         const cluster = await createCluster({ name: name.replace('+', ''), runtime, mode, membership })
         if (!name.startsWith('web')) cluster.leader('jobs')
         return cluster
@@ -84,7 +83,7 @@ test('an isolated leader stops before the majority elects the next, and takes ov
 })
 
 test('an isolated member does not lead when it has forgotten the others, or is much younger than they are', async t => {
-  const site = await new Site(FORGET_MS).add('a', 'b')
+  const site = await new Site({ forgetMemberAfterMs: FORGET_MS }).add('a', 'b')
   await site.run(30_000)
   await site.add('c')
   site.partition(['c'], ['a', 'b'])
@@ -107,6 +106,20 @@ test('a member that opens the name while the leader is busy does not lead beside
   }
   site.resume('a')
   t.deepEqual([await site.leadersAfter(10_000), second.isLeader], ['a', false])
+})
+
+test('a process that opens the name does not lead beside a busy leader on its own host', async t => {
+  const site = await new Site().add('a-1', 'a-2')
+  site.pause('a-1')
+  site.node('a-2').leader('jobs').close()
+  t.deepEqual(await site.watch(10_000), ['a-1', '', 'a-2'])
+})
+
+test('a quick failure detection does not shorten the wait for the lease of an isolated leader', async t => {
+  const site = await new Site({ frequency: 200, dropTime: 500, suspicionMs: 200 }).add('a', 'b', 'c')
+  await site.run(10_000)
+  site.partition(['a'], ['b', 'c'])
+  t.deepEqual(await site.watch(8_000), ['a', '', 'b'])
 })
 
 test('a member that returns from a stall does not lead beside a busy successor', async t => {
@@ -153,6 +166,13 @@ for (const afterMs of [0, 20_000]) {
     t.deepEqual(await site.watch(20_000), ['b'])
   })
 }
+
+test('a new process on an isolated host counts the servers of which it has only heard', async t => {
+  const site = await new Site({ dropTime: 12_000 }).add('b', 'c', 'a-1')
+  site.partition(['a'], ['b', 'c'])
+  site.start('a-2')
+  t.deepEqual(await site.watch(30_000), ['b'])
+})
 
 test('hosts count, not their processes, and clients do not', async t => {
   const site = await new Site().add('a-1', 'a-2', 'a-3', 'client1', 'client2', 'b', 'c')
@@ -213,8 +233,17 @@ test('nobody leads after most hosts have vanished, the report says so, and a rep
   t.is(await site.leadersAfter(8_000), 'a')
 })
 
+test('servers that return under their names with other addresses no longer count after a drain', async t => {
+  const site = await new Site().add('a', 'b', 'c')
+  site.vanish('b', 'c')
+  await site.run(10_000)
+  await site.add('b+', 'c+')
+  for (const name of ['b+', 'c+']) await site.drain(name)
+  t.is(await site.leadersAfter(10_000), 'a')
+})
+
 test('a side with half of the hosts forgets a missing one after forgetMemberAfterMs', async t => {
-  const site = await new Site(FORGET_MS).add('a', 'b', 'c')
+  const site = await new Site({ forgetMemberAfterMs: FORGET_MS }).add('a', 'b', 'c')
   site.vanish('c')
   await site.run(FORGET_MS + 10_000)
   site.vanish('b')

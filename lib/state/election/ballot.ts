@@ -24,13 +24,8 @@ export class Ballot {
   }
 
   knowsOlder(id: MemberId, nowMs: number): boolean {
-    return this.candidates(nowMs).some(other => other < id)
-  }
-
-  /** The members that have asked so recently that they may lead. */
-  candidates(nowMs: number): MemberId[] {
-    for (const [id, askedAtMs] of this.#candidates) if (nowMs >= askedAtMs + VOTE_MS) this.#candidates.delete(id)
-    return [...this.#candidates.keys()]
+    for (const [other, askedAtMs] of this.#candidates) if (nowMs >= askedAtMs + VOTE_MS) this.#candidates.delete(other)
+    return this.#candidates.keys().some(other => other < id)
   }
 
   /** Returns whether the candidate gets the vote. */

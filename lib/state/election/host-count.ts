@@ -127,7 +127,6 @@ export class HostCount {
     if (this.#losses.length === 0) return
     const { channel, forgetAfterMs } = this.#deps
     const nowMs = channel.group.clusterTime()
-    this.#losses = this.#losses.filter(({ id }) => !channel.group.hasEnded(id))
     if (shareOf([...this.#present.values(), ...this.#losses], id => this.#present.has(id)) < 0.5) return
     this.#losses = this.#losses.filter(loss => {
       const ageMs = nowMs - loss.atMs
