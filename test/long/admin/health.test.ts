@@ -186,6 +186,55 @@ for (const order of ['stop first', 'start first']) {
   })
 }
 
+for (const gapMs of [1_500, 10_000, 50_000]) {
+  test(`servers that start ${gapMs} ms apart do not replace each other`, async t => {
+    const group = new Group('delta')
+    for (const name of ['a', 'b', 'c']) {
+      await group.started(name)
+      await group.run(gapMs)
+    }
+    await group.kill('a')
+    for (const of of ['report', 'ownReport'] as const) t.deepEqual(await group.problems('c', of), ['a is missing'])
+    const { members } = await group.done(group.admin('c').report())
+    t.deepEqual(
+      members.map(({ name }) => name),
+      ['a', 'b', 'c'],
+    )
+  })
+}
+
+for (const stop of ['kill', 'drain']) {
+  test(`a ${stop} and a restart soon after the first start do not hide the next crash`, async t => {
+    const group = new Group('delta')
+    for (const name of ['a', 'b', 'c']) {
+      await group.started(name)
+      await group.run(3_000)
+    }
+    await (stop === 'kill' ? group.kill('a') : group.done(group.node('a').drain()))
+    group.crash('a')
+    await group.started('a')
+    t.deepEqual(await group.problems('c'), [])
+    await group.kill('b')
+    t.deepEqual(await group.problems('c'), ['b is missing'])
+  })
+}
+
+test('a rolling update without goodbyes and its immediate rollback are never a problem', async t => {
+  const group = new Group('delta')
+  await group.started('old1', 'old2', 'old3')
+  await group.run(130_000)
+  for (const [from, to] of [
+    ['old', 'new'],
+    ['new', 'back'],
+  ]) {
+    for (const pod of [1, 2, 3]) {
+      await group.started(`${to}${pod}`)
+      await group.kill(`${from}${pod}`)
+      t.deepEqual(await group.problems(`${to}${pod}`), [], `${from}${pod}`)
+    }
+  }
+})
+
 test('a web server does not replace a session server', async t => {
   const group = new Group('backup')
   await group.started('a', 'b')
