@@ -35,6 +35,8 @@ export interface CoordinatorDeps {
   readonly discovery?: Discovery | undefined
   /** See `mayHaveMovedFrom`. */
   mayHaveMovedFrom(port: number): boolean
+  /** The addresses of this host's network interfaces. */
+  ownAddresses(): readonly string[]
   /** See `probeLiveness`. */
   probe(endpoint: Endpoint, done: (isRunning: boolean) => void): void
   readonly options: MembershipOptions

@@ -21,6 +21,11 @@ export interface GroupView {
   readonly unmet: readonly Member[]
   /** `name at address` of each server that is running, but to which this member cannot connect. */
   readonly unreachable: readonly string[]
+  /**
+   * The listed addresses and names that have failed for a while, each with its response. Unset once this member has met a server
+   * of another host, because one peer names the rest, and a list may have spare entries.
+   */
+  readonly unmetPeers: string | undefined
   /** Set if this member has guessed the wrong address, or cannot announce it by multicast: a sentence without its name. */
   readonly addressProblem: string | undefined
   /** Whether this member has synchronized with the group's clock. */

@@ -14,6 +14,7 @@ export const SMALL_GROUP: GroupView = {
   absent: [],
   unmet: [],
   unreachable: [],
+  unmetPeers: undefined,
   addressProblem: undefined,
   clockSettled: true,
   viewHash: () => '',

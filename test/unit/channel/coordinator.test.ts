@@ -70,6 +70,7 @@ test('a member that was heard is heard no more once it has left', async t => {
         alone() {},
       },
       probe() {},
+      ownAddresses: () => [],
       mayHaveMovedFrom: () => true,
       transport: receiverHandlers => {
         receiver = receiverHandlers

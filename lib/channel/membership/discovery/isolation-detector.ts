@@ -1,4 +1,4 @@
-import type { Endpoint, StreamEnd } from '../../../base/runtime/runtime.js'
+import type { Clock, Endpoint, StreamEnd } from '../../../base/runtime/runtime.js'
 import { warn } from '../../../base/warnings.js'
 import { addressText, isLoopback } from '../address-text.js'
 import type { DialResult } from '../dial-book.js'
@@ -20,11 +20,20 @@ export interface AloneReport {
 
 /** What the detector needs to know of its member. */
 export interface IsolationDeps {
+  readonly clock: Clock
   readonly group: string
   local(): Member
   /** Runs something later, unless the member has ended by then. */
   after(delayMs: number, run: () => void): void
   alone(report: AloneReport): void
+}
+
+/** An address or a name that does not lead to a member. */
+interface Failure {
+  /** Unset for a name. */
+  readonly endpoint: Endpoint | undefined
+  readonly answer: string
+  readonly sinceMs: number
 }
 
 /** From the first sign that others should be there to the report. */
@@ -69,35 +78,40 @@ const CAUSES: ReadonlyMap<string, readonly string[]> = new Map([
 
 /**
  * Notes what a member that is alone hears, and reports it once. A single server on purpose gets no report: it takes a
- * wrong response from an address that was asked, or another group or version on the network.
+ * wrong response from an address that was asked, or another group or version on the network. It keeps noting the responses until
+ * the member has met a server of another host.
  */
 export class IsolationDetector {
   readonly #deps: IsolationDeps
-  readonly #asked = new Map<string, string>()
+  readonly #asked = new Map<string, Failure>()
   readonly #heard = new Set<string>()
+  /** How far the report is. */
   #state: 'waiting' | 'noticed' | 'over' = 'waiting'
+  #met: 'nobody' | 'own host' | 'other host' = 'nobody'
 
   constructor(deps: IsolationDeps) {
     this.#deps = deps
   }
 
   responded(endpoint: Endpoint, response: DialResult): void {
-    const address = addressText(endpoint)
-    if (response.kind === 'failed') this.noticed(address, ENDS[response.end])
+    if (response.kind === 'failed') this.noticed(endpoint, ENDS[response.end])
     else if (response.kind === 'refused' && response.reason === 'group')
-      this.noticed(address, 'belongs to another group')
+      this.noticed(endpoint, 'belongs to another group')
     else if (response.kind === 'refused' && response.reason === 'protocol')
-      this.noticed(address, `has another version of the protocol (${response.detail})`)
+      this.noticed(endpoint, `has another version of the protocol (${response.detail})`)
     else if (response.kind === 'refused' && (response.reason === 'clock' || response.reason === 'limit'))
-      this.noticed(address, `refuses this member: ${response.detail}`)
-    // A member that starts or stops, or this member itself, is no reason to expect another.
-    else this.#asked.delete(address)
+      this.noticed(endpoint, `refuses this member: ${response.detail}`)
+    // A member that starts or stops, or this member itself, is no reason to expect another. A command only borrows the port.
+    else if (response.kind !== 'welcome' || response.welcome.member.isClient !== true)
+      this.#asked.delete(addressText(endpoint))
   }
 
   /** Notes why an address or a name did not lead to a member. */
-  noticed(address: string, why: string): void {
-    if (this.#state === 'over' || (this.#asked.size >= ASKED_MAX && !this.#asked.has(address))) return
-    this.#asked.set(printable(address), printable(why))
+  noticed(asked: Endpoint | string, why: string): void {
+    const [address, endpoint] = typeof asked === 'string' ? [printable(asked)] : [printable(addressText(asked)), asked]
+    if (this.#met === 'other host' || (this.#asked.size >= ASKED_MAX && !this.#asked.has(address))) return
+    const sinceMs = this.#asked.get(address)?.sinceMs ?? this.#deps.clock.monotonic()
+    this.#asked.set(address, { endpoint, answer: printable(why), sinceMs })
     this.#wait()
   }
 
@@ -113,11 +127,24 @@ export class IsolationDetector {
     this.#wait()
   }
 
-  /** Call when another member has joined. From then on, the membership events are enough. */
-  end(): void {
+  /** Call when another member has joined. From then on, the membership events replace the report. */
+  joined({ host, isClient }: Member): void {
     this.#state = 'over'
-    this.#asked.clear()
     this.#heard.clear()
+    if (isClient === true || this.#met === 'other host') return
+    this.#met = host === this.#deps.local().host ? 'own host' : 'other host'
+    if (this.#met === 'other host') this.#asked.clear()
+  }
+
+  /** See `GroupView.unmetPeers`. `isAwaited` gets whether this member has met a server of its own host. */
+  unmetPeers(isAwaited: (endpoint: Endpoint, hasMetOwnHost: boolean) => boolean): string | undefined {
+    const dueMs = this.#deps.clock.monotonic() - PATIENCE_MS
+    const responses = [...this.#asked]
+      .filter(
+        ([, { endpoint, sinceMs }]) => sinceMs <= dueMs && (!endpoint || isAwaited(endpoint, this.#met === 'own host')),
+      )
+      .map(([address, { answer }]) => `${address} ${answer}`)
+    return responses.length === 0 ? undefined : named(responses)
   }
 
   #wait(): void {
@@ -133,10 +160,10 @@ export class IsolationDetector {
     const report: AloneReport = {
       local: this.#deps.local(),
       group: this.#deps.group,
-      asked: [...this.#asked].map(([address, response]) => ({ address, answer: response })),
+      asked: [...this.#asked].map(([address, { answer }]) => ({ address, answer })),
       heard: [...this.#heard],
     }
-    this.end()
+    this.#state = 'over'
     this.#deps.alone(report)
   }
 }

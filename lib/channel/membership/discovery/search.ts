@@ -2,7 +2,7 @@ import debugging from 'debug'
 import type { Endpoint, Random } from '../../../base/runtime/runtime.js'
 import type { DiscoveryFailure } from '../../group-view.js'
 import type { Hello, Welcome } from '../../wire/messages.js'
-import { addressText } from '../address-text.js'
+import { addressText, isLoopback } from '../address-text.js'
 import { DialBook, type DialResult, endpointKey, type HintSource, jitter } from '../dial-book.js'
 import type { Member } from '../member.js'
 import { memberTableDefaults } from '../member-table-types.js'
@@ -10,7 +10,7 @@ import { onOwnHost } from '../own-address.js'
 import type { Discovery } from './discovery.js'
 import { FailedDials } from './failed-dials.js'
 import { type IsolationDeps, IsolationDetector } from './isolation-detector.js'
-import { isVacant, NextPorts, type NextPortsDeps } from './next-ports.js'
+import { isVacant, NextPorts, type NextPortsDeps, portsAfter } from './next-ports.js'
 import { UnansweredDials } from './unanswered-dials.js'
 import { type UnjoinedDeps, UnjoinedPeers } from './unjoined-peers.js'
 
@@ -19,6 +19,8 @@ interface SearchDeps extends IsolationDeps, UnjoinedDeps, Pick<NextPortsDeps, 'g
   /** Unset: nobody is asked. */
   readonly discovery: Discovery | undefined
   members(): readonly Member[]
+  /** The addresses of this host's network interfaces. */
+  ownAddresses(): readonly string[]
   running(): boolean
   /** Asks at an address who is there. The response makes no member. */
   ask(endpoint: Endpoint, settled: (response: DialResult) => void): void
@@ -108,9 +110,23 @@ export class Search {
     after(this.#nextGapMs(), () => this.start())
   }
 
-  joined(): void {
+  joined(member: Member): void {
     this.#gapMs = GAP_MIN_MS
-    this.#isolation.end()
+    this.#isolation.joined(member)
+  }
+
+  /** See `GroupView.unmetPeers`. */
+  get unmetPeers(): string | undefined {
+    const local = this.#deps.local()
+    let own: readonly string[] | undefined
+    return this.#isolation.unmetPeers((endpoint, hasMetOwnHost) => {
+      if (!this.#failed.isListed(endpoint)) return false
+      own ??= [local.host, ...this.#deps.ownAddresses()]
+      if (!own.includes(endpoint.host)) return !(hasMetOwnHost && isLoopback(endpoint.host))
+      // The entry stands for this member if that listens on another address of the host, or has found the listed port taken.
+      const hasMoved = !this.#failed.isListed(local) && portsAfter(endpoint).some(({ port }) => port === local.port)
+      return !(hasMetOwnHost || hasMoved || endpoint.port === local.port)
+    })
   }
 
   /** A member has stopped responding, but its process may still run. */
@@ -149,7 +165,7 @@ export class Search {
     this.#failed.finished(endpoint, response)
     this.#unanswered.finished(endpoint, response, this.#deps.clock.monotonic())
     if (isSelf(response)) {
-      this.#isolation.noticed(addressText(endpoint), 'is announced by another member and leads back to this one')
+      this.#isolation.noticed(endpoint, 'is announced by another member and leads back to this one')
     } else this.#isolation.responded(endpoint, response)
   }
 
@@ -251,7 +267,7 @@ export class Search {
   #met(endpoint: Endpoint, { member, known }: Welcome): void {
     const local = this.#deps.local()
     if (endpointKey(member) === endpointKey(local)) {
-      this.#isolation.noticed(addressText(endpoint), `is ${member.name}, which announces the address of this member`)
+      this.#isolation.noticed(endpoint, `is ${member.name}, which announces the address of this member`)
     }
     this.unjoined.signed(member, endpoint)
     // It responded at the address it announces, so earlier failures there are over.

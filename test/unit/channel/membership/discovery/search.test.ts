@@ -50,6 +50,7 @@ class Lone {
       group: 'shop',
       local: () => a,
       members: () => this.members,
+      ownAddresses: () => [],
       running: () => this.isRunning,
       ask: (endpoint, settled) => {
         this.asked.push(endpoint.host)
@@ -72,7 +73,7 @@ test('an address that leads to this member is asked again, until another answers
   it.clock.advance(20_000)
   t.deepEqual(it.hints.slice(0, 2), ['b', 'c'])
   it.members = [b, c]
-  it.search.joined()
+  it.search.joined(b)
   const before = it.asked.length
   it.clock.advance(600_000)
   t.true(it.asked.length >= before + 10)
@@ -89,7 +90,7 @@ test('a lone member looks around every few seconds, and soon again after it has 
   it.clock.advance(600_000)
   t.true(looks >= 150, `${looks}`)
   it.members = [b]
-  it.search.joined()
+  it.search.joined(b)
   looks = 0
   it.clock.advance(10_000)
   t.true(looks >= 2, `${looks}`)
@@ -185,7 +186,7 @@ test('a name that leads to this member only after a while is no reason for a rep
 test('a member that met another in time tells nothing, also when that one leaves', t => {
   const it = new Lone(() => [b])
   it.clock.advance(3_000)
-  it.search.joined()
+  it.search.joined(b)
   it.clock.advance(600_000)
   t.deepEqual(it.reports, [])
 })
