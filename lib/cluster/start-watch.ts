@@ -106,12 +106,13 @@ export class StartWatch {
     })
   }
 
-  /** Whom a ready member still awaits. With a database, no session depends on them. */
+  /** Whose response or disk a ready member still awaits. With a database, no session depends on them. */
   get stillAwaits(): string | undefined {
     const { backend, replicated } = this.#layer
     if (backend.readiness === undefined || this.#readiness.unreadyFor !== undefined) return undefined
-    const { awaitedPeers, isAwaitingPeers } = replicated.scope.replica
-    return isAwaitingPeers && awaitedPeers.length > 0 ? listed(awaitedPeers) : undefined
+    const { awaitedPeers, isAwaitingPeers, kept } = replicated.scope.replica
+    const names = [...(isAwaitingPeers ? awaitedPeers : []), ...(kept.awaited.isInDoubt ? kept.awaited.missing : [])]
+    return names.length > 0 ? listed(names) : undefined
   }
 
   get problem(): StartupProblem | undefined {

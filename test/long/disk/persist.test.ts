@@ -1,4 +1,5 @@
 import test from 'ava'
+import { AdminService } from '../../../lib/admin/index.js'
 import { writeToken } from '../../../lib/sessions/session/write-token.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { seeds } from '../../helpers/seed.js'
@@ -161,9 +162,13 @@ test('persist: one missing folder of three gives 503 for unknown ids, because it
   await hosts.crashAll()
   const { states, firstMs } = await restart(hosts, ['a1', 'a2', 'c1'], ids)
   t.deepEqual([states, firstMs >= 10_000], [['current unavailable'], true])
+  const problems = async (): Promise<string> =>
+    (await hosts.done(AdminService.of(hosts.sim.node('a1')).report())).problems.join('\n')
+  t.regex(await problems(), /still awaits a response from \S+.*, so unknown session ids get status 503/)
   await hosts.sim.started('b1')
   await hosts.sim.run(3_000)
   t.is(hosts.states('a2', ids), 'current absent')
+  t.notRegex(await problems(), /still awaits/)
 })
 
 test('persist: a single host uses a folder of any age', async t => {
