@@ -93,6 +93,7 @@ export class SessionSearch {
     if (id === undefined) return undefined
     await this.#grid?.look(id)
     const session = this.#view(id)
+    if (this.#grid !== undefined) return session
     return session !== undefined && (session.key === key || this.#refOf(session) === ref) ? session : undefined
   }
 
@@ -136,7 +137,8 @@ export class SessionSearch {
       return ref
     }
     if (this.#grid === undefined) return key
-    const ref = hashedRef(key)
+    // All members must agree. So this is the key of a loaded session, whereas the member that changed an id keeps the former key.
+    const ref = hashedRef(`${id} ffff#0`)
     this.#refs.set(ref, id)
     return ref
   }
