@@ -1,5 +1,5 @@
 import type { AdminCluster } from './admin-host.js'
-import { countOf } from './figures.js'
+import { countOf, userText } from './figures.js'
 import type { MemberEvent, RepairStatus } from './requests.js'
 import type { StorageProblem } from './storage-problems.js'
 
@@ -106,7 +106,7 @@ export class EventLog {
       this.#massLogoutMs = nowMs
       return
     }
-    const text = LOGOUT + (principal ?? 'a session without a user')
+    const text = LOGOUT + userText(principal ?? 'a session without a user')
     this.#count(text, 'info', 1, () => text)
     const logouts = this.#events.filter(({ kind }) => kind?.startsWith(LOGOUT))
     if (logouts.length <= LOGOUTS_MAX) return

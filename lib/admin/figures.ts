@@ -27,3 +27,8 @@ export function bytesText(bytes: number): string {
   const power = Math.min(BYTE_UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
   return `${(bytes / 1_024 ** power).toFixed(power === 0 ? 0 : 1)} ${BYTE_UNITS[power]}`
 }
+
+/** A user's name. It is quoted if it begins or ends with a space, which nobody would see. */
+export function userText(principal: string): string {
+  return principal === principal.trim() ? principal : `"${principal}"`
+}

@@ -1,9 +1,10 @@
 import { askOne } from '../admin/ask-one.js'
-import { countOf } from '../admin/figures.js'
+import { countOf, userText } from '../admin/figures.js'
 import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
-import { CONNECTION_FLAGS, connected } from './connection.js'
+import { CONNECTION_FLAGS, type Connection, connected } from './connection.js'
+import { warnOfSpaces } from './pasted-name.js'
 import { RemoteTask } from './remote-task.js'
-import { jsonOf, printable } from './terminal.js'
+import { jsonOf, printable, type Terminal } from './terminal.js'
 
 const FLAGS = {
   ...CONNECTION_FLAGS,
@@ -42,7 +43,7 @@ export const logout: Command = {
   exitCodes: {
     [ExitCode.done]: 'the session has ended, or the user has none now',
     [ExitCode.failed]:
-      'no member could do it, no session was found with --session or in step 1 of a migration, or --all is not confirmed by all members',
+      'it is not confirmed by all members, no session has a principal, USER has a stray space, or --session finds no session',
     [ExitCode.nobody]: 'no member was found',
   },
   example: 'ann --group shop --secret-file /etc/tribeline/secret',
@@ -68,12 +69,12 @@ async function endSession(call: Call<Values<typeof FLAGS>>, id = ''): Promise<Ex
     const { sessions, problems = [] } = await admin.sessions({ idPrefix: id, limit: 2 })
     const [found] = sessions
     const hasEnded = sessions.length === 1 && (await admin.endSession(found!.ref))
-    const owner = found?.principal === undefined ? '' : ` of ${printable(found.principal)}`
+    const owner = found?.principal === undefined ? '' : ` of ${printable(userText(found.principal))}`
     if (values.json === true) terminal.print(jsonOf({ sessions: hasEnded ? 1 : 0, problems }))
     if (!hasEnded) terminal.warn(sessions.length > 1 ? AMBIGUOUS_ID : UNKNOWN_ID)
     else if (values.json !== true) terminal.print(`Ended the session ${printable(found!.id)}${owner}`)
     for (const problem of problems) terminal.warn(printable(problem))
-    return hasEnded ? ExitCode.done : ExitCode.failed
+    return hasEnded && problems.length === 0 ? ExitCode.done : ExitCode.failed
   })
 }
 
@@ -105,7 +106,8 @@ function endedText(sessions: number): string {
 }
 
 async function logOutUser(call: Call<Values<typeof FLAGS>>, user: string): Promise<ExitCode> {
-  return await connected(call, FLAGS, 'logout', async ({ admin, channel }) => {
+  return await connected(call, FLAGS, 'logout', async connection => {
+    const { admin } = connection
     const migrations = async () => (await admin.ask('status', {})).flatMap(({ answer }) => answer?.migrations ?? [])
     const { sessions, confirmed } = await admin.endUser(user).catch(async error => {
       if ((await migrations()).length > 0) call.terminal.warn(NEEDS_OLD_STORE)
@@ -116,18 +118,23 @@ async function logOutUser(call: Call<Values<typeof FLAGS>>, user: string): Promi
       sessions === 0
         ? `had no session${isInStep1 ? ' in the cluster' : ''}`
         : `is logged out of ${countOf(sessions, 'session')}`
-    call.terminal.print(call.values.json === true ? jsonOf({ sessions, confirmed }) : `${printable(user)} ${ended}`)
-    if (sessions === 0 && !isInStep1) {
-      // One server responds for all.
-      const [first] = await admin.ask(
-        'sessions',
-        { principal: user, checksPrincipals: true },
-        channel.hosts.slice(0, 1),
-      )
-      for (const line of [...(first?.answer?.lacksPrincipals === true ? NO_PRINCIPALS : [OTHER_NAME]), BY_ID])
-        call.terminal.warn(line)
-    }
+    call.terminal.print(
+      call.values.json === true ? jsonOf({ sessions, confirmed }) : `${printable(userText(user))} ${ended}`,
+    )
+    const mayBeLoggedIn = sessions === 0 && !isInStep1 && (await explainNoSession(connection, call.terminal, user))
     if (!confirmed) call.terminal.warn(isInStep1 ? IN_STEP_1 : UNCONFIRMED)
-    return isInStep1 && sessions === 0 ? ExitCode.failed : ExitCode.done
+    return confirmed && !mayBeLoggedIn ? ExitCode.done : ExitCode.failed
   })
+}
+
+/** Says why the user may have been missed. Returns true if that is likely. */
+async function explainNoSession({ admin, channel }: Connection, terminal: Terminal, user: string): Promise<boolean> {
+  if (await warnOfSpaces(admin, terminal, user)) return true
+  const { sessions, more } = await admin.sessions({ limit: 1 })
+  if (sessions.length === 0 && !more) return false
+  // One server responds for all.
+  const [first] = await admin.ask('sessions', { principal: user, checksPrincipals: true }, channel.hosts.slice(0, 1))
+  const lacksPrincipals = first?.answer?.lacksPrincipals === true
+  for (const line of [...(lacksPrincipals ? NO_PRINCIPALS : [OTHER_NAME]), BY_ID]) terminal.warn(line)
+  return lacksPrincipals
 }

@@ -1,9 +1,10 @@
-import { bytesText, durationOf } from '../admin/figures.js'
+import { bytesText, durationOf, userText } from '../admin/figures.js'
 import type { MergedSession } from '../admin/merged-responses.js'
 import { LIMIT_MAX, limitOf } from '../admin/request-rules.js'
 import { wholeNumberOf } from './arguments.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
 import { CONNECTION_FLAGS, connected } from './connection.js'
+import { warnOfSpaces } from './pasted-name.js'
 import { type Column, tableOf } from './table.js'
 import { jsonOf, printable } from './terminal.js'
 
@@ -50,6 +51,8 @@ async function listSessions(call: Call<Values<typeof FLAGS>>): Promise<ExitCode>
       if (found.more && found.problems === undefined && !largest)
         terminal.warn(`There are more: ${canRaise ? 'raise --limit, or ' : ''}search for an id or a --user`)
     }
+    if (user !== undefined && idPrefix === undefined && found.sessions.length === 0)
+      await warnOfSpaces(admin, terminal, user)
     for (const problem of found.problems ?? []) terminal.warn(`The list may be incomplete: ${printable(problem)}`)
     return found.sessions.length > 0 ? ExitCode.done : ExitCode.failed
   })
@@ -57,7 +60,7 @@ async function listSessions(call: Call<Values<typeof FLAGS>>): Promise<ExitCode>
 
 const COLUMNS: readonly Column<MergedSession>[] = [
   { title: 'SESSION', cell: ({ id }) => id },
-  { title: 'USER', cell: ({ principal }) => principal ?? '-' },
+  { title: 'USER', cell: ({ principal }) => userText(principal ?? '-') },
   { title: 'LAST USED', isNumber: true, cell: ({ idleMs }) => durationOf(idleMs / 1_000) },
   { title: 'ON', cell: ({ members }) => members.join(' ') || 'database' },
 ]

@@ -378,6 +378,48 @@ test('logout --all needs --yes, ends all sessions, and says if a member is missi
   t.like(await site.json('logout', '--all', '--yes'), { sessions: 1, confirmed: false, problems: ['c is missing'] })
 })
 
+test('a logout of a user or a session fails if a member cannot confirm it', async t => {
+  const site = new Site(cluster => cluster)
+  const [a] = await site.begin()
+  const bob = a.sessions.create()
+  await site.done(Promise.all([a.users.login(a.sessions.create(), 'ann'), a.users.login(bob, 'bob')]))
+  site.partition(['a', 'b', 'cli'], ['c'])
+  await site.run(60_000)
+  const ofUser = await site.cli('logout', 'ann')
+  t.like(ofUser, { code: 1, out: 'ann is logged out of 1 session' })
+  t.regex(ofUser.err, /^Some members have not confirmed it/)
+  t.like(await site.cli('logout', '--session', bob.id), { code: 1, err: 'c is missing' })
+  site.heal()
+  await site.run(60_000)
+  t.is((await site.cli('logout', 'ann')).code, 0)
+})
+
+test('a space around the name of a user is neither overlooked nor removed', async t => {
+  const site = new Site(cluster => cluster)
+  const [{ sessions, users }] = await site.begin()
+  await site.done(Promise.all(['bob', 'ann', ' ann'].map(user => users.login(sessions.create(), user))))
+  const hint = /^The name begins or ends with a space\. Without it, bob has a session/
+  for (const [args, out] of [
+    [['logout', 'bob '], '"bob " had no session'],
+    [['sessions', '--user', 'bob '], 'No session was found'],
+  ] as const) {
+    const result = await site.cli(args[0], ...args.slice(1))
+    t.like(result, { code: 1, out })
+    t.regex(result.err, hint)
+  }
+  t.regex((await site.cli('sessions')).out, /… +" ann" /)
+  t.like(await site.cli('logout', ' ann'), { code: 0, out: '" ann" is logged out of 1 session' })
+  t.deepEqual(
+    ['bob', 'ann', ' ann'].map(user => users.count(user)),
+    [1, 1, 0],
+  )
+  const events = await site.done(AdminService.of(site.node('a')).events())
+  t.deepEqual(
+    events.flatMap(({ text }) => (text.includes('logout') ? text : [])),
+    ['Forced logout of " ann"', 'Forced logout of "bob "'],
+  )
+})
+
 for (const manager of ['delta', 'backup'] as const) {
   test(`sessions --largest finds the sessions and attributes that use the memory: ${manager}`, async t => {
     const site = new Site(({ sessions }) => sessions, { sessions: { manager } })

@@ -69,6 +69,20 @@ test.serial('status reports listed servers with a wrong secret or group', async 
     t.regex(status.output(), new RegExp(`:${channel.local.port} is listed, but the handshake fails`))
 })
 
+test.serial('status names the listed peers that a server has never met', async t => {
+  const group = new Group(t)
+  const members = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`]
+  const web1 = await group.start('web1', { membership: { service: 'static', members } })
+  await until(() => members.every(address => web1.channel.group.unmetPeers?.includes(address)))
+  // The first command must not count as a peer for the second.
+  for (let n = 0; n < 2; n++) {
+    const status = group.run('status')
+    t.is(await status.ended, 1)
+    for (const address of members)
+      t.regex(status.output(), new RegExp(`web1 has never met its listed peers: .*${address} refuses connections`))
+  }
+})
+
 test.serial('status shows each server, and says whether all is well', async t => {
   const group = new Group(t)
   const web1 = await group.start('web1')
@@ -158,19 +172,20 @@ for (const manager of ['delta', 'backup'] as const) {
   )
 }
 
-test.serial('logout says if it finds no session because none has a principal', async t => {
+test.serial('logout fails if there are sessions, and none has a principal', async t => {
   const group = new Group(t)
   const web1 = await group.start('web1')
-  web1.sessions.create({ attributes: [['user', 'ann']] })
-  const logOut = async (): Promise<string> => {
+  const logOut = async (code: number): Promise<string> => {
     const logout = group.run('logout', 'ann')
-    t.is(await logout.ended, 0)
+    t.is(await logout.ended, code)
     t.is(logout.output(), 'ann had no session\n')
     return logout.errors()
   }
-  t.regex(await logOut(), /because no session has a principal.*`login`.*`principalOf`/s)
+  t.is(await logOut(0), '')
+  web1.sessions.create({ attributes: [['user', 'ann']] })
+  t.regex(await logOut(1), /because no session has a principal.*`login`.*`principalOf`/s)
   await login(web1, 'bob', 'tea')
-  t.regex(await logOut(), /^The application may know the user by an id.*`tribeline sessions`/)
+  t.regex(await logOut(0), /^The application may know the user by an id.*`tribeline sessions`/)
 })
 
 test.serial('drain lists the ids of servers with the same name', async t => {
