@@ -6,7 +6,7 @@ import { isReady } from './member-readiness.js'
 import type { MemberStatus } from './requests.js'
 import { onlyCopyOf } from './shared-report.js'
 
-/** A drain with `ifSafe` has not begun, because it would lose sessions or a map, or the other members could not serve. */
+/** A drain has not begun, because it would lose sessions or a map, or the other members could not serve. */
 export class DrainRefusedError extends TribelineError {
   /** @internal */
   constructor(message: string) {

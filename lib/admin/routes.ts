@@ -104,7 +104,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     if (change.deleted === 0) throw new RefusedRequest(404, 'There is no such key any more')
     return change
   }, 'act'),
-  'POST /api/drain': act(async (service, { member, graceMs, ifSafe = false }) => {
+  'POST /api/drain': act(async (service, { member, graceMs, ifSafe = true }) => {
     await service.drain(member as string, {
       ifSafe: ifSafe as boolean,
       ...(graceMs !== undefined && { graceMs: graceMs as number }),

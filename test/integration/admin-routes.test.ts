@@ -308,19 +308,29 @@ test('errors of authorize are not shown to the client', async t => {
   t.throws(() => adminHandler(a, {} as AdminHandlerOptions), { message: /authorize/ })
 })
 
-test('with ifSafe, the drain of the last server is refused', async t => {
+test('the drain of the last server is refused, unless the caller insists', async t => {
   const a = await loopbackGroup(t)('a')
   a.sessions.create()
   let drained = 0
   const url = await serveAdmin(t, a, { drain: async () => drained++ })
-  t.regex(
-    String((await ask(t, url, '/api/drain', { member: 'a', ifSafe: true }))['error']),
-    /^a would lose one session/,
-  )
+  t.regex(String((await ask(t, url, '/api/drain', { member: 'a' }))['error']), /^a would lose one session/)
+  t.is((await post(`${url}/api/drain`, { member: 'a', ifSafe: true })).status, 409)
+  await t.throwsAsync(AdminService.of(a).drain('a'), { code: 'DRAIN_REFUSED' })
   t.is((await post(`${url}/api/drain`, { member: 'a', ifSafe: 'yes' })).status, 400)
   t.is(drained, 0)
-  await ask(t, url, '/api/drain', { member: 'a' })
+  await ask(t, url, '/api/drain', { member: 'a', ifSafe: false })
   t.is(drained, 1)
+})
+
+test('a member that has left says so, and confirms no logout', async t => {
+  const a = await loopbackGroup(t)('a')
+  const url = await serveAdmin(t, a)
+  await a.drain({ graceMs: 0 })
+  for (const response of [await fetch(`${url}/api/report`), await post(`${url}/api/end-user`, { principal: 'ann' })]) {
+    t.is(response.status, 503)
+    t.regex(await response.text(), /a has left the cluster/)
+  }
+  t.regex(await (await fetch(`${url}/metrics`)).text(), /^tribeline_ready\{member="a"\} 0/m)
 })
 
 test('it works with Request and Response, where a path cannot end with a slash', async t => {

@@ -150,6 +150,11 @@ export class Rebalancer extends Emitter<RebalanceEvents> {
     this.#decide({ isOn, decidedAtMs: Math.max(this.#topic.clusterTime(), this.#decision.decidedAtMs + 1) })
   }
 
+  /** The option `weight`, or the value of the last `setWeight`. @internal */
+  get weight(): number {
+    return this.#weight
+  }
+
   /**
    * Changes this member's share of the clients; see the option `rebalance.weight`. With 0, all its clients go to others.
    *
