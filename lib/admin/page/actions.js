@@ -3,6 +3,15 @@ import { element, part, visible } from './text.js'
 
 const dialog = /** @type {HTMLDialogElement} */ (part('confirm'))
 
+/** The cause of a failure if neither the handler nor a check of the login has responded. */
+export const NO_RESPONSE = 0
+export const FORBIDDEN = 403
+const UNAUTHORIZED = 401
+/** Both exceed the time for which a member waits for the others. */
+const GET_MS = 10_000
+const POST_MS = 60_000
+const LOG_IN = 'If your login has expired, reload the page to log in again'
+
 /**
  * Calls the REST API. A failure rejects with a message for the user, and with the HTTP status as its cause.
  *
@@ -10,11 +19,20 @@ const dialog = /** @type {HTMLDialogElement} */ (part('confirm'))
  * @param {object} [body] makes the request a POST
  */
 export async function ask(path, body) {
-  const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
-  const response = await fetch(path, body === undefined ? {} : init)
-  const answer = await response.json().catch(() => ({ error: `The server responded with status ${response.status}` }))
-  if (!response.ok) throw new Error(answer.error, { cause: response.status })
-  return answer
+  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
+  const signal = AbortSignal.timeout(body === undefined ? GET_MS : POST_MS)
+  const silence = () => {
+    throw new Error('The server does not respond', { cause: NO_RESPONSE })
+  }
+  const response = await fetch(path, { signal, redirect: 'manual', ...(body && post) }).catch(silence)
+  const { ok, status, type } = response
+  const answer = await response.json().catch(error => (error instanceof SyntaxError ? undefined : silence()))
+  if (ok && answer !== undefined) return answer
+  // The application's own check of the login may also redirect to its form, or send that form.
+  if (ok || type === 'opaqueredirect' || status === UNAUTHORIZED || status === FORBIDDEN)
+    throw new Error(`${answer?.error ?? 'The request was refused'}. ${LOG_IN}`, { cause: FORBIDDEN })
+  if (answer?.error !== undefined) throw new Error(answer.error, { cause: status })
+  throw new Error(`The server responded with status ${status}`, { cause: NO_RESPONSE })
 }
 
 /** @param {unknown} error */
@@ -28,16 +46,19 @@ export function messageOf(error) {
  * @param {string | readonly (string | Node)[]} question
  * @param {string} yes
  * @param {() => Promise<unknown>} run
+ * @param {HTMLElement} [field] an input with its label
  */
-export async function act(question, yes, run) {
+export async function act(question, yes, run, field) {
   const closed = () => new Promise(resolve => dialog.addEventListener('close', resolve, { once: true }))
   // A refusal can arrive while another question is open. One click must not answer both.
   while (dialog.open) await closed()
   part('confirm-text').replaceChildren(element('span', ...[question].flat()))
   part('confirm-yes').textContent = visible(yes)
+  if (field !== undefined) part('confirm-text').after(field)
   dialog.returnValue = 'no'
   dialog.showModal()
   await closed()
+  field?.remove()
   if (dialog.returnValue !== 'yes') return
   part('notice').textContent = ''
   try {

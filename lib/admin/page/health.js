@@ -1,4 +1,5 @@
 // @ts-check
+import { FORBIDDEN, messageOf, NO_RESPONSE } from './actions.js'
 import { element, part } from './text.js'
 
 const list = part('problems')
@@ -16,9 +17,19 @@ export function updateHealth({ problems, members }) {
   else show('bad', problems.length === 1 ? 'There is a problem' : `There are ${problems.length} problems`, problems)
 }
 
-/** @param {string} reason */
-export function showNoResponse(reason) {
-  show('bad', 'The dashboard gets no response', [reason])
+/**
+ * Shows why there is no report.
+ *
+ * @param {unknown} error of `ask`
+ * @param {string | undefined} member the one that sent the last report
+ */
+export function showFailure(error, member) {
+  const cause = error instanceof Error ? error.cause : undefined
+  const reason = messageOf(error)
+  if (cause !== NO_RESPONSE)
+    return show('bad', `The dashboard has no ${cause === FORBIDDEN ? 'access' : 'report'}`, [reason])
+  const hint = `. ${member}, which served this page, may be stalled, drained or stopped. Use another member`
+  show('bad', 'The dashboard gets no response', [member === undefined ? reason : reason + hint])
 }
 
 /** How many problems the verdict lists. */

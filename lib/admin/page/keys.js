@@ -1,6 +1,6 @@
 // @ts-check
 import { act, ask, messageOf } from './actions.js'
-import { bytes, element, isolated, part, rowOf, span, visible } from './text.js'
+import { bytes, element, isolated, part, rowOf, span, spelled, visible } from './text.js'
 import { addressOfKeys } from './views.js'
 
 /**
@@ -87,28 +87,40 @@ function patternOf(term) {
   return /[*?]/.test(term) ? term : `*${term.replaceAll('\\', '\\\\')}*`
 }
 
+/**
+ * @param {object} request
+ * @param {string} term
+ * @returns {Promise<KeyList>}
+ */
+async function listOf(request, term) {
+  const match = patternOf(term)
+  const list = await ask('api/find-keys', { ...request, match })
+  if (list.keys.length > 0 || term === '' || match === term) return list
+  // A substring never matches a namespace, so the term may be the beginning of a full name.
+  const beginning = `${match.slice(1, -1)}${term.includes(':') ? '' : ':'}*`
+  const byName = await ask('api/find-keys', { ...request, match: beginning })
+  return byName.keys.length > 0 ? byName : list
+}
+
 async function find() {
   const fields = new FormData(form)
   const [kind = '', name = ''] = names.value.split(' ')
   const term = String(fields.get('match'))
-  const match = patternOf(term)
   const search = ++searches
   searched = { kind, name }
   // Each arrow key in the list of names is a search, so a search adds no history entry.
   history.replaceState(null, '', addressOfKeys(searched))
   part('keys-table').hidden = true
-  if ([...match].length > MATCH_LENGTH_MAX) return say('The search term is too long. Search for a part of it', true)
+  if ([...patternOf(term)].length > MATCH_LENGTH_MAX)
+    return say('The search term is too long. Search for a part of it', true)
   say('Searching …')
   try {
-    const request = { kind, name, match, largest: fields.has('largest') }
-    let list = await ask('api/find-keys', request)
-    // A substring never matches a namespace, so the term may be the beginning of a full name.
-    if (list.keys.length === 0 && term !== '' && match !== term) {
-      const byName = await ask('api/find-keys', {
-        ...request,
-        match: `${match.slice(1, -1)}${term.includes(':') ? '' : ':'}*`,
-      })
-      if (byName.keys.length > 0) list = byName
+    const request = { kind, name, largest: fields.has('largest') }
+    // A space around the term was probably pasted with it. It counts only if it finds keys that may be missing otherwise.
+    let list = await listOf(request, term.trim())
+    if (term !== term.trim() && (list.more || list.keys.length === 0)) {
+      const exact = await listOf(request, term)
+      if (exact.keys.length > 0) list = exact
     }
     if (search === searches) showKeys(list)
   } catch (error) {
@@ -145,7 +157,8 @@ function showKeys(list) {
  * @param {string} sizeTitle
  */
 function keyRow({ kind, name }, listed, sizeTitle) {
-  const { key, bytes: size, count, ttlMs } = listed
+  const { bytes: size, count, ttlMs } = listed
+  const key = spelled(listed.key)
   const exact = spellingOf(listed)
   const value = element('div')
   if (kind !== 'counters')

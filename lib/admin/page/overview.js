@@ -18,6 +18,8 @@ part('no-charts').hidden = sessionsChart.isShown
 
 /** @type {readonly string[]} */
 let permissions = []
+/** The name of the member that serves the dashboard. */
+let askedBy = ''
 /** @type {Map<string, HTMLElement>} */
 let sharedRows = new Map()
 const memberTable = new MemberTable('members', textsOf, finishRow)
@@ -41,6 +43,7 @@ export async function loadHistory() {
  */
 export function updateOverview(report) {
   permissions = report.permissions
+  askedBy = report.askedBy
   const { members, sessions, writesPerSecond } = report
   const inGrid = members.find(({ status }) => status?.isInGrid === true)?.status
   const database = inGrid?.database?.product ?? 'Redis'
@@ -54,6 +57,15 @@ export function updateOverview(report) {
   showForeign(report)
   showLimits(report)
   showShared(report)
+}
+
+/**
+ * Keeps only the names and addresses of the members, because their states may have changed.
+ *
+ * @param {readonly MemberReport[]} members of the last report
+ */
+export function showUnknownStates(members) {
+  memberTable.show(members.map(member => ({ ...member, status: undefined, problem: 'unknown' })))
 }
 
 /** @param {Report} report */
@@ -163,15 +175,13 @@ function textsOf({ status, problem, behind }) {
  */
 function finishRow(member, row) {
   row.cells[1]?.classList.toggle('problem', member.isSilent)
-  if (row.querySelector('button') === null) {
-    const [weightButton, drainButton] = [element('button', 'Weight'), element('button', 'Drain')]
-    weightButton.addEventListener('click', () => weigh(member))
-    drainButton.addEventListener('click', () => drain(member))
-    row.append(element('td', weightButton, ' ', drainButton))
-  }
+  if (row.querySelector('button') === null)
+    row.append(element('td', element('button', 'Weight'), ' ', element('button', 'Drain')))
   const { state, placement, rebalancing } = member.status ?? {}
   const [weightButton, drainButton] = row.querySelectorAll('button')
   if (weightButton === undefined || drainButton === undefined) return
+  weightButton.onclick = () => weigh(member)
+  drainButton.onclick = () => drain(member)
   drainButton.hidden = !permissions.includes('act') || state !== 'ready'
   weightButton.hidden = drainButton.hidden || (placement === undefined && rebalancing === undefined)
 }
@@ -192,24 +202,26 @@ function copyOf({ placement, isInGrid, foreign }, behind) {
 async function drain({ id, name }) {
   const text =
     `Drain ${name}? It fails its readiness probe, finishes its requests, hands over its sessions and leaves the cluster. ` +
-    'It joins again when its process is restarted.'
+    'It joins again when its process is restarted.' +
+    (name === askedBy ? ' This member serves the dashboard, so you will need that of another member.' : '')
   await act(text, `Drain ${name}`, async () => {
     try {
       await ask('api/drain', { member: id, ifSafe: true })
     } catch (error) {
       if (!(error instanceof Error) || error.cause !== CONFLICT) throw error
-      await act(`${error.message}. It is still in service.`, 'Drain anyway', () => ask('api/drain', { member: id }))
+      await act(`${error.message}. It is still in service.`, 'Drain anyway', () =>
+        ask('api/drain', { member: id, ifSafe: false }),
+      )
     }
   })
 }
 
 /** @param {MemberReport} member */
-async function weigh({ id, name }) {
+async function weigh({ id, name, status }) {
   const text = `Set the weight of ${name}: its share, relative to the other members. The default is 1. With 0, it gets nothing.`
-  const weight = /** @type {HTMLInputElement} */ (part('confirm-weight').querySelector('input'))
-  part('confirm-weight').hidden = false
-  await act(text, 'Set the weight', () => ask('api/weight', { member: id, weight: weight.valueAsNumber }))
-  part('confirm-weight').hidden = true
-  // All confirmations share one form, which an invalid weight would block.
-  weight.value = '1'
+  const [value, max] = status?.rebalancing === undefined ? [status?.weight, 1_000] : [status.clientWeight, 100]
+  const input = Object.assign(document.createElement('input'), { type: 'number', required: true })
+  Object.assign(input, { min: 0, max, value: value ?? '' })
+  const run = () => ask('api/weight', { member: id, weight: input.valueAsNumber })
+  await act(text, 'Set the weight', run, element('label', 'Weight ', input))
 }

@@ -1,8 +1,12 @@
 // @ts-check
 import { act, ask, messageOf } from './actions.js'
-import { ago, element, isolated, part, placesOf, rowOf, time, visible } from './text.js'
+import { ago, element, isolated, part, placesOf, rowOf, spelled, time, visible } from './text.js'
 
-/** @typedef {import('../merged-responses.js').MergedSession} MergedSession */
+/**
+ * @typedef {import('../merged-responses.js').MergedSession} MergedSession
+ * @typedef {import('../admin-service.js').SessionList} SessionList
+ * @typedef {{ readonly principal: string, readonly idPrefix: string, readonly attributes: string }} Query
+ */
 
 const ID_LETTERS = 12
 /** The limit without the permission `attributes`. */
@@ -14,6 +18,10 @@ let permissions = []
 /** The product that stores the sessions, if the members do not. */
 let database = ''
 let memberCount = 0
+/** @type {Query | undefined} The last search. */
+let searched
+/** Numbers the searches, because a slow one must not replace the result of a later one. */
+let searches = 0
 
 /** @param {import('./page.js').Report} report */
 export function updateSessions(report) {
@@ -23,45 +31,87 @@ export function updateSessions(report) {
   part('with-attributes').hidden = !permissions.includes('attributes')
 }
 
-async function find() {
+/** The search that the form describes. */
+function queryOfForm() {
   const fields = new FormData(form)
   // A whole id is a secret, and URLs are written to logs. A signed cookie begins with `s:`.
-  fields.set(
-    'idPrefix',
-    String(fields.get('idPrefix'))
-      .trim()
-      .replace(/^s(:|%3A)/i, '')
-      .slice(0, permissions.includes('attributes') ? ID_LETTERS : SHOWN_LETTERS),
-  )
-  const given = [...fields].flatMap(([name, value]) => (value === '' ? [] : [[name, String(value)]]))
-  const query = new URLSearchParams([['limit', '20'], ...given])
-  const user = String(fields.get('principal') ?? '')
+  const idPrefix = String(fields.get('idPrefix'))
+    .trim()
+    .replace(/^s(:|%3A)/i, '')
+    .slice(0, permissions.includes('attributes') ? ID_LETTERS : SHOWN_LETTERS)
+  return { principal: String(fields.get('principal')), idPrefix, attributes: String(fields.get('attributes') ?? '') }
+}
+
+/**
+ * @param {Query} query
+ * @returns {Promise<SessionList>}
+ */
+function listOf(query) {
+  const given = Object.entries(query).filter(([, value]) => value !== '')
+  return ask(`api/sessions?${new URLSearchParams([['limit', '20'], ...given])}`)
+}
+
+/**
+ * @param {Query} query
+ * @param {boolean} [isTyped] whether a space around the user's name may have been pasted by mistake
+ */
+async function find(query, isTyped = false) {
+  const search = ++searches
+  searched = query
+  part('found-table').hidden = true
+  part('end-user').hidden = true
+  say('Searching …')
   try {
-    showSessions(await ask(`api/sessions?${query}`), user)
+    const list = await listOf(query)
+    if (search !== searches) return
+    const principal = query.principal.trim()
+    if (isTyped && list.sessions.length === 0 && principal !== query.principal) await find({ ...query, principal })
+    else showSessions(list, query.principal)
   } catch (error) {
-    part('found').textContent = messageOf(error)
+    if (search === searches) say(messageOf(error), true)
   }
 }
 
 /**
- * @param {import('../admin-service.js').SessionList} list
+ * Asks for a change, and then repeats the last search. It does so after a failure too, because the sessions may have ended anyway.
+ *
+ * @param {string} path
+ * @param {object} body
+ */
+function change(path, body) {
+  return ask(path, body).finally(() => void (searched && find(searched)))
+}
+
+/** @param {string} text */
+function say(text, isProblem = false) {
+  part('found').textContent = visible(text)
+  part('found').classList.toggle('problem', isProblem)
+}
+
+/**
+ * @param {SessionList} list
  * @param {string} user
  */
 function showSessions({ sessions, more, problems }, user) {
   const count = sessions.length === 1 ? 'One session' : `${sessions.length || 'No'} sessions`
   const rest = problems === undefined ? 'There are more' : `The list may be incomplete: ${problems.join('. ')}`
-  part('found').classList.toggle('problem', problems !== undefined)
-  part('found').textContent = more ? visible(`${count}. ${rest}`) : count
+  say(more ? `${count}. ${rest}` : count, problems !== undefined)
   part('found-table').hidden = sessions.length === 0
   const all = /** @type {HTMLButtonElement} */ (part('end-user'))
   all.hidden = user === '' || !permissions.includes('act')
-  all.replaceChildren('Log out ', isolated(user), ' everywhere')
-  all.onclick = () =>
-    act(['Log out ', isolated(user), ' on all members? All sessions of this user end.'], 'Log out', async () => {
-      await ask('api/end-user', { principal: user })
-      await find()
-    })
+  all.replaceChildren('Log out ', isolated(spelled(user)), ' everywhere')
+  const question = ['Log out ', isolated(spelled(user)), ' on all members? All sessions of this user end.']
+  all.onclick = () => act(question, 'Log out', () => logOut(user))
   part('found-rows').replaceChildren(...sessions.map(sessionRow))
+}
+
+/** @param {string} principal */
+async function logOut(principal) {
+  /** @type {import('../admin-service.js').EndUserResult} */
+  const { sessions, confirmed } = await change('api/end-user', { principal })
+  if (!confirmed)
+    throw new Error('Some members have not confirmed the logout, so the user may still be logged in there')
+  if (sessions === 0) throw new Error('This user had no session. To see the names of the users, search without a name')
 }
 
 /** @param {MergedSession} session */
@@ -72,7 +122,7 @@ function sessionRow(session) {
     element('dd', value),
   ])
   const row = rowOf(id, {
-    User: principal,
+    User: spelled(principal),
     'Last used': ago(idleMs),
     Created: time(createdAt),
     Attributes: attributes === undefined ? names.join(', ') : element('dl', ...values),
@@ -83,10 +133,7 @@ function sessionRow(session) {
   end.className = 'danger'
   end.setAttribute('aria-label', visible(`End session ${id}`))
   end.addEventListener('click', () =>
-    act(`End the session ${id}? Its user must log in again.`, 'End session', async () => {
-      await ask('api/end-session', { ref })
-      row.remove()
-    }),
+    act(`End the session ${id}? Its user must log in again.`, 'End session', () => change('api/end-session', { ref })),
   )
   row.append(element('td', end))
   return row
@@ -94,5 +141,5 @@ function sessionRow(session) {
 
 form.addEventListener('submit', event => {
   event.preventDefault()
-  void find()
+  void find(queryOfForm(), true)
 })

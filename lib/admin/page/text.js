@@ -39,6 +39,15 @@ export function isolated(text) {
 }
 
 /**
+ * A user's name or a key. It is quoted if it begins or ends with a space, which nobody would see.
+ *
+ * @param {string} text
+ */
+export function spelled(text) {
+  return text === text.trim() ? text : `"${text}"`
+}
+
+/**
  * The element of the page with this id.
  *
  * @param {string} id

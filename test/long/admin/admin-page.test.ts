@@ -1,100 +1,23 @@
-import { existsSync, readFileSync } from 'node:fs'
-import { createServer } from 'node:http'
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
 import path from 'node:path'
-import test, { type ExecutionContext } from 'ava'
+import { fileURLToPath } from 'node:url'
 import Keyv from 'keyv'
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
-import { type AdminPermission, AdminService, adminHandler } from '../../../lib/admin/index.js'
+import type { Page } from 'playwright-core'
+import { type AdminPermission, AdminService } from '../../../lib/admin/index.js'
 import { tomcatHome } from '../../../lib/backends/tomcat/index.js'
-import type { Cluster } from '../../../lib/index.js'
 import { KeyvTribeline } from '../../../lib/state/keyv.js'
+import { confirm, endsAndDrains, findUser, goTo, inBrowser, open, openAt, shown } from '../../helpers/dashboard.js'
 import { loopbackGroup, multicastPort, until } from '../../helpers/loopback-cluster.js'
 
 /** The script of axe-core, which checks accessibility, including contrast. */
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
-/** These flags keep Chromium from making requests of its own, such as for updates. */
-const ARGS = ['--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update']
-const folders = (process.env['PATH'] ?? '').split(path.delimiter)
-const program = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome']
-  .flatMap(name => folders.map(folder => path.join(folder, name)))
-  .find(file => existsSync(file))
-
-/** The timeout for each step in the browser. It is far more than a busy machine needs. */
-const PATIENCE_MS = 90_000
+const SERVER = fileURLToPath(new URL('../../helpers/dashboard-server.js', import.meta.url))
 
 const ALL: AdminPermission[] = ['read', 'attributes', 'keys', 'act']
-
-let browser: Browser | undefined
-test.before(async () => {
-  if (program !== undefined) browser = await chromium.launch({ executablePath: program, args: ARGS })
-})
-test.after.always(() => browser?.close())
-
-/** Declares a test that needs Chromium. Without Chromium, it fails in CI and passes elsewhere. */
-function inBrowser(title: string, run: (t: ExecutionContext, browser: Browser) => Promise<void>): void {
-  test.serial(title, async t => {
-    if (browser !== undefined) return await run(t, browser)
-    t.log('There is no Chromium here')
-    t.is(process.env['CI'], undefined, 'Install Chromium, such as by apt-get install chromium')
-  })
-}
-
-interface Opened {
-  readonly page: Page
-  /** Errors of the page, and requests to other hosts. */
-  readonly faults: string[]
-  readonly url: string
-}
-
-interface OpenOptions extends BrowserContextOptions {
-  readonly drain?: () => Promise<unknown>
-  readonly may?: AdminPermission[]
-  /** Where the handler is mounted. */
-  readonly mountPath?: string
-}
-
-/** Opens the dashboard of a member. */
-async function open(
-  t: ExecutionContext,
-  browser: Browser,
-  cluster: Cluster,
-  options: OpenOptions = {},
-): Promise<Opened> {
-  const { drain = async () => {}, may = ['read', 'attributes', 'act'], mountPath = '', ...context } = options
-  const handler = adminHandler(cluster, { authorize: () => may, drain, path: mountPath })
-  const server = createServer(handler).listen(0, '127.0.0.1')
-  await new Promise(resolve => server.once('listening', resolve))
-  t.teardown(() => server.closeAllConnections())
-  t.teardown(() => server.close())
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${mountPath}/`
-  const page = await (await browser.newContext(context)).newPage()
-  t.teardown(() => page.context().close())
-  page.setDefaultTimeout(PATIENCE_MS)
-  const faults: string[] = []
-  page.on('pageerror', error => faults.push(error.message))
-  page.on('console', message => {
-    if (message.type() === 'error') faults.push(message.text())
-  })
-  page.on('request', request => {
-    if (!/^(data:|blob:)/.test(request.url()) && !request.url().startsWith(url)) faults.push(request.url())
-  })
-  await page.goto(url)
-  // Whether all is well depends on how busy this machine is.
-  await page.getByRole('row', { name: `${cluster.name} 127.0.0.1` }).waitFor()
-  return { page, faults, url }
-}
-
-/** Waits until a view is shown. */
-async function shown(page: Page, view: string): Promise<void> {
-  await page.getByRole('heading', { name: view, exact: true, level: 2 }).waitFor()
-}
-
-async function goTo(page: Page, view: string): Promise<void> {
-  await page.getByRole('navigation').getByRole('link', { name: view }).click()
-  await shown(page, view)
-}
 
 /** Loads an address anew, as from a bookmark. */
 async function load(page: Page, address: string): Promise<void> {
@@ -606,4 +529,191 @@ inBrowser('text in any script stays as it is, and control characters are replace
   t.deepEqual(await searchKeys(page, 'x'), ['*x*', ...harmful.map((_, at) => `${at}\ufffdx`), 'שלום\ufffdx'])
   t.is(await page.getByRole('button', { name: 'Delete 0\ufffdx' }).count(), 1)
   t.deepEqual(faults, [])
+})
+
+inBrowser('a pasted space hides no user, and a user whose name has one stays reachable', async (t, browser) => {
+  const a = await loopbackGroup(t)('a')
+  const names = ['bob', 'ann', 'ann ']
+  for (const user of names) await a.users.login(a.sessions.create(), user)
+  const { page, faults } = await open(t, browser, a)
+  await goTo(page, 'Sessions')
+  for (const [pasted, user, left] of [
+    ['bob ', 'bob', [0, 1, 1]],
+    ['ann ', '"ann "', [0, 1, 0]],
+  ] as const) {
+    await findUser(page, pasted)
+    await page.getByRole('cell', { name: user, exact: true }).waitFor()
+    await confirm(page, `Log out ${user} everywhere`, 'Log out')
+    await page.getByText('No sessions').waitFor()
+    t.deepEqual(
+      names.map(name => a.users.count(name)),
+      [...left],
+    )
+  }
+  t.deepEqual(faults, [])
+})
+
+inBrowser('a pasted space hides no key, and a key that has one stays reachable', async (t, browser) => {
+  const a = await loopbackGroup(t)('a')
+  const map = a.map('names')
+  for (const key of ['ann', 'ann ', 'ann lee', 'bob', ' eve']) map.set(key, 1)
+  const { page, faults } = await open(t, browser, a, { may: ALL })
+  await goTo(page, 'Keys')
+  for (const [term, ...keys] of [
+    ['bob ', 'bob'],
+    [' b?b', 'bob'],
+    [' e*', '" eve"'],
+    ['ann ', '"ann "', 'ann', 'ann lee'],
+  ])
+    t.deepEqual((await searchKeys(page, term!)).slice(1), keys)
+  await confirm(page, 'Delete "ann "', 'Delete key')
+  await page.getByText('The key is deleted on all members').waitFor()
+  t.deepEqual([map.has('ann'), map.has('ann ')], [true, false])
+  t.deepEqual(faults, [])
+})
+
+inBrowser('a slow or failed search leaves nothing of the previous user', async (t, browser) => {
+  const a = await loopbackGroup(t)('a')
+  for (const user of ['ann', 'bob', 'eve']) await a.users.login(a.sessions.create(), user)
+  const { page } = await open(t, browser, a)
+  const offered = (): Promise<string[]> => page.getByRole('button', { name: /^(End|Log out)/ }).allTextContents()
+  const slow = Promise.withResolvers<void>()
+  await page.route('**/api/sessions?*=bob*', route => slow.promise.then(() => route.continue()))
+  await page.route('**/api/sessions?*=dan*', route => route.fulfill({ status: 503, json: { error: 'Busy' } }))
+  await goTo(page, 'Sessions')
+  for (const [user, text] of [
+    ['dan', 'Busy'],
+    ['bob', 'Searching …'],
+  ] as const) {
+    await findUser(page, 'ann')
+    await page.getByRole('button', { name: 'Log out ann everywhere' }).waitFor()
+    await findUser(page, user)
+    await page.getByText(text).waitFor()
+    t.deepEqual(await offered(), [])
+  }
+  await findUser(page, 'eve')
+  await page.getByRole('cell', { name: 'eve' }).waitFor()
+  slow.resolve()
+  await page.waitForEvent('requestfinished', request => request.url().includes('=bob'))
+  await page.waitForResponse('**/api/report')
+  t.deepEqual(await offered(), ['Log out eve everywhere', 'End'])
+})
+
+inBrowser('a logout says if it has ended nothing, or is not confirmed', async (t, browser) => {
+  const join = loopbackGroup(t)
+  const [a, b] = await Promise.all([join('a'), join('b')])
+  await a.users.login(a.sessions.create(), 'ann')
+  const { page } = await open(t, browser, a)
+  await goTo(page, 'Sessions')
+  await findUser(page, 'Ann')
+  await confirm(page, 'Log out Ann everywhere', 'Log out')
+  await page.getByRole('alert').getByText('This user had no session').waitFor()
+  b.channel.destroy()
+  await page.getByText('b is missing').waitFor()
+  await findUser(page, 'ann')
+  await confirm(page, 'Log out ann everywhere', 'Log out')
+  await page.getByRole('alert').getByText('Some members have not confirmed the logout').waitFor()
+  t.is(a.users.count('ann'), 0)
+})
+
+for (const [kind, options, next] of [
+  ['clients', { rebalance: { weight: 5 } }, '100'],
+  ['sessions', { sessions: { manager: 'backup', weight: 5 } }, '200'],
+] as const) {
+  inBrowser(`the dialog opens with the member's present weight for ${kind}`, async (t, browser) => {
+    const { page, faults } = await open(t, browser, await loopbackGroup(t)('a', options))
+    const field = page.getByRole('spinbutton', { name: 'Weight' })
+    await page.getByRole('button', { name: 'Weight' }).click()
+    t.is(await field.inputValue(), '5')
+    await field.fill(next)
+    await Promise.all([page.waitForResponse('**/api/weight'), page.keyboard.press('Enter')])
+    // The page asks for a report only when it has shown the one before.
+    for (let n = 0; n < 2; n++) await page.waitForRequest('**/api/report')
+    await page.getByRole('button', { name: 'Weight' }).click()
+    t.is(await field.inputValue(), next)
+    await field.fill('-1')
+    await page.keyboard.press('Escape')
+    await page.getByRole('button', { name: 'Drain' }).click()
+    await page.getByRole('button', { name: 'Drain a' }).waitFor()
+    t.false(await field.isVisible())
+    t.deepEqual(faults, [])
+  })
+}
+
+inBrowser('an expired login is named as such, however the application refuses', async (t, browser) => {
+  const a = await loopbackGroup(t)('a')
+  await a.users.login(a.sessions.create(), 'ann')
+  const may: AdminPermission[] = ['read', 'act']
+  const { page } = await open(t, browser, a, { may })
+  const verdict = page.getByRole('region', { name: 'The dashboard has no access' })
+  await goTo(page, 'Sessions')
+  for (const response of [
+    undefined,
+    { status: 401, body: 'Unauthorized' },
+    { status: 302, headers: { location: '/login' } },
+    { status: 200, contentType: 'text/html', body: '<h1>Log in</h1>' },
+  ]) {
+    await findUser(page, 'ann')
+    await page.getByText('One session').waitFor()
+    if (response === undefined) may.length = 0
+    else await page.route('**/api/**', route => route.fulfill(response))
+    await verdict.getByText('If your login has expired, reload').waitFor()
+    await confirm(page, /^End session/, 'End session')
+    await page.getByRole('alert').getByText('If your login has expired, reload').waitFor()
+    may.push('read', 'act')
+    await page.unrouteAll()
+    await verdict.waitFor({ state: 'detached' })
+  }
+  t.is(a.users.count('ann'), 1)
+})
+
+inBrowser(
+  'the dashboard of a drained member says that it has left, also after its process has ended',
+  async (t, browser) => {
+    const join = loopbackGroup(t)
+    const [a] = await Promise.all([join('a'), join('b')])
+    const { page } = await open(t, browser, a, { drain: () => a.drain({ graceMs: 0 }) })
+    await page.getByRole('row', { name: 'a 127.0.0.1' }).getByRole('button', { name: 'Drain' }).click()
+    await page.getByRole('dialog').getByText('This member serves the dashboard').waitFor()
+    await page.getByRole('button', { name: 'Drain a' }).click()
+    await page.locator('#problems').getByText('a has left the cluster. Use another member').waitFor()
+    t.is(await page.getByRole('button', { name: 'Drain' }).count(), 0)
+    await page.route('**/api/report', route => route.abort('connectionrefused'))
+    await page.getByText(/a, which served this page, may be stalled, drained or stopped/).waitFor()
+  },
+)
+
+inBrowser('the dashboard says within seconds that its own member is stopped, and recovers', async (t, browser) => {
+  const child = fork(SERVER, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
+  t.teardown(() => void child.kill('SIGKILL'))
+  const [url] = (await once(child, 'message')) as [string]
+  const { page } = await openAt(t, browser, url)
+  const row = page.getByRole('row', { name: /^a 127.* ready/ })
+  await row.waitFor()
+  child.kill('SIGSTOP')
+  const verdict = page.getByRole('heading', { name: 'The dashboard gets no response' })
+  // Less than the timeout of a request.
+  await verdict.waitFor({ timeout: 20_000 })
+  t.regex(await page.title(), /^\(1\) /)
+  t.false(await row.isVisible(), 'the old state is not shown as the present one')
+  child.kill('SIGCONT')
+  await verdict.waitFor({ state: 'detached' })
+  await row.waitFor()
+})
+
+inBrowser('a request that never ends keeps the dashboard neither green nor from recovering', async (t, browser) => {
+  const { page } = await open(t, browser, await loopbackGroup(t)('a'))
+  await page.route('**/api/history', () => {})
+  await page.reload()
+  await page.getByRole('heading', { name: 'The dashboard gets no response' }).waitFor()
+  await page.getByRole('row', { name: /^a 127.* ready/ }).waitFor()
+  t.pass()
+})
+
+inBrowser('End and Drain work with persist', async (t, browser) => {
+  const folder = mkdtempSync(path.join(tmpdir(), 'tribeline-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const join = loopbackGroup(t)
+  const a = await join('a', { persist: path.join(folder, 'a') })
+  await endsAndDrains(t, browser, a, await join('b', { persist: path.join(folder, 'b') }))
 })
