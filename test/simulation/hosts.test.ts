@@ -99,7 +99,8 @@ for (const lookupMs of [1, 3_000]) {
   test.serial(`a member reports that it has guessed the wrong address (lookups take ${lookupMs} ms)`, async t => {
     const { sim, codes, dns, member, problems } = await guessing(t, lookupMs)
     await sim.run(120_000)
-    t.deepEqual([codes, await problems()], [[], ''])
+    t.deepEqual(codes, [])
+    t.regex(await problems(), /^a has never met its listed peers: shop:4000 [^,]*$/)
     dns.listed = ['172.19.0.2']
     await sim.run(20_000)
     t.deepEqual(codes, ['TRIBELINE_WRONG_ADDRESS'])

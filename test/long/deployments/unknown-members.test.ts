@@ -51,10 +51,10 @@ for (const topology of ['delta', 'backup'] as const) {
     test(`${topology}, ${api}: servers that share visitors but no sessions warn, and stay ready`, async t => {
       const group = await new Servers(topology, api).start('a', 'b')
       t.true(await group.warnsAfter('b', await group.logIn('a')))
-      t.regex(await group.problems('b'), /^b gets visitors from servers .*membership\.dns.*database/)
+      t.regex(await group.problems('b'), /,b gets visitors from servers .*membership\.dns.*database/)
       t.is(group.state('b'), 'ready')
       await group.sim.run(600_000)
-      t.is(await group.problems('b'), '')
+      t.regex(await group.problems('b'), /^b has never met its listed peers: shop:4000 [^,]*$/)
     })
   }
 
