@@ -176,6 +176,33 @@ for (const whenFull of ['endOldest', 'refuse'] as const) {
   })
 }
 
+for (const whenFull of ['endOldest', 'refuse'] as const) {
+  test(`${whenFull}: logins do not wait for a member that is known to be silent, and the limit holds`, async t => {
+    for (const seed of seeds(2)) {
+      const sim = await start(`hangs ${seed}`, NAMES, { users: { maxSessions: 1, whenFull } })
+      const users = Array.from({ length: 12 }, (_, n) => `user ${n}`)
+      const kept = new Map<string, string>()
+      for (const user of users) kept.set(user, await login(sim, 'c', user))
+      t.true([...kept.values()].some(id => sim.node('a').holders(id).includes('c')))
+      sim.pause('c')
+      await sim.run(2_600)
+      for (const [user, earlier] of [...kept]) {
+        const sinceMs = sim.sim.now
+        if (whenFull === 'refuse') await t.throwsAsync(login(sim, 'a', user), { code: 'LOGIN_REFUSED' })
+        else kept.set(user, await login(sim, 'a', user))
+        t.true(sim.sim.now - sinceMs < 300, `${sim.sim.now - sinceMs} ms, seed ${seed}`)
+        await sim.run(20)
+        const isKept = NAMES.some(name => name !== 'c' && sim.node(name).sessions.find(earlier) !== undefined)
+        t.is(isKept, whenFull === 'refuse', `${user}, seed ${seed}`)
+      }
+      sim.resume('c')
+      await sim.run(15_000)
+      for (const [user, id] of kept) t.deepEqual(await idsOf(sim, 'c', user), [id], `seed ${seed}`)
+      await leave(sim)
+    }
+  })
+}
+
 test('a member that logs a user in and dies has still ended the other session', async t => {
   for (const seed of seeds(2)) {
     const sim = await start(`dies ${seed}`, NAMES, { users: { maxSessions: 1 } })
