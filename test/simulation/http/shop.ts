@@ -36,7 +36,7 @@ interface Sessions {
   isStale(req: Request): boolean
 }
 
-type Options = RouteCookieOptions & { readonly cluster: Cluster }
+type Options = Omit<RouteCookieOptions, 'cookie'> & { readonly cluster: Cluster }
 
 const secret = 'the secret of a simulated shop'
 const TOO_LARGE = 'x'.repeat(1_100_000)

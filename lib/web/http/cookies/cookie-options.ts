@@ -24,6 +24,12 @@ export interface SessionCookieOptions {
   readonly partitioned?: boolean
 }
 
+/** Attributes of the cookie of another session library. */
+export interface LibraryCookieOptions extends Omit<SessionCookieOptions, 'sameSite'> {
+  /** As in express-session: `true` is `strict`, `false` sets nothing, and `auto` is `none` over TLS, or else `lax`. Default `lax`. */
+  readonly sameSite?: boolean | 'auto' | 'lax' | 'strict' | 'none' | 'Lax' | 'Strict' | 'None'
+}
+
 /** Whether browsers accept a cookie with this name only over TLS (RFC 6265bis, 4.1.3). */
 export function isSecureName(name: string): boolean {
   return /^__(secure|host)-/i.test(name)

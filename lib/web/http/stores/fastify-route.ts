@@ -1,11 +1,15 @@
-import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { forWholeApplication, ownOptions } from '../adapters/fastify-plugin.js'
 import { carryOut, NodeRequest } from '../requests/exchanges/node-request.js'
-import { gateOf } from '../requests/session-gate.js'
 import { guardRequests } from './fastify-session.js'
 import { carriedBy } from './fastify-session-object.js'
-import { isStale as isStaleRequest, type LibraryVisit, type RouteCookieOptions, route } from './routed-request.js'
+import {
+  isStale as isStaleRequest,
+  type LibraryVisit,
+  type RouteCookieOptions,
+  route,
+  routeGateOf,
+} from './routed-request.js'
 import { visitOf, withClientWrites } from './store-visit.js'
 import { viewOf } from './stored-view.js'
 
@@ -31,7 +35,7 @@ export function isStale(request: FastifyRequest): boolean {
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value; `app.ready()` rejects with it.
  */
 export async function routeCookie(app: FastifyInstance, options: RouteCookieOptions): Promise<void> {
-  const start = gateOf<IncomingMessage>({ name: 'sessionId', ...ownOptions(options) }, 'store')
+  const start = routeGateOf('sessionId', ownOptions(options))
 
   app.addHook('onRequest', function handleRoute(request, reply, next) {
     const gate = start.now

@@ -1,10 +1,8 @@
-import type { IncomingMessage } from 'node:http'
 import type { Context, Middleware } from 'koa'
 import { carryOutInKoa, respondInKoa } from '../adapters/koa.js'
 import { NodeRequest } from '../requests/exchanges/node-request.js'
 import { UNAVAILABLE } from '../requests/respond/refusal.js'
-import { gateOf } from '../requests/session-gate.js'
-import { isStale as isStaleRequest, type RouteCookieOptions, route } from './routed-request.js'
+import { isStale as isStaleRequest, type RouteCookieOptions, route, routeGateOf } from './routed-request.js'
 import { visitOf, withClientWrites } from './store-visit.js'
 
 /** True if this member still lacks a write that the client made at another one; see {@link routeCookie}. */
@@ -27,7 +25,7 @@ export function isStale(ctx: Pick<Context, 'req'>): boolean {
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
 export function routeCookie(options: RouteCookieOptions): Middleware {
-  const start = gateOf<IncomingMessage>({ name: 'koa.sess', ...options }, 'store')
+  const start = routeGateOf('koa.sess', options)
   return async function handleRoute(ctx, next) {
     const gate = start.now ?? (await start.wait())
     if (gate === undefined) return respondInKoa(ctx, UNAVAILABLE)

@@ -1,8 +1,8 @@
 import type { IncomingMessage } from 'node:http'
 import type { SessionHandler } from '../adapters/node.js'
 import { carryOut, NodeRequest } from '../requests/exchanges/node-request.js'
-import { gateOf, NONE } from '../requests/session-gate.js'
-import { type RouteCookieOptions, route } from './routed-request.js'
+import { NONE } from '../requests/session-gate.js'
+import { type RouteCookieOptions, route, routeGateOf } from './routed-request.js'
 import { visitOf, withClientWrites } from './store-visit.js'
 import { viewOf } from './stored-view.js'
 
@@ -34,7 +34,7 @@ interface ExpressSessionRequest extends IncomingMessage {
  * @throws {InvalidOptionError} if an option is unknown or has a wrong value
  */
 export function routeCookie(options: RouteCookieOptions): SessionHandler {
-  const start = gateOf<IncomingMessage>({ name: 'connect.sid', ...options }, 'store')
+  const start = routeGateOf('connect.sid', options)
   return function handleRoute(req: ExpressSessionRequest, res, next) {
     const gate = start.now
     if (gate === undefined) return start.delay(res, () => handleRoute(req, res, next))

@@ -1,11 +1,13 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Session } from '../../../sessions/session/session.js'
+import type { LibraryCookieOptions } from '../cookies/cookie-options.js'
 import { nameOf } from '../cookies/shared-caches.js'
 import type { Admitted } from '../requests/admit/admission.js'
+import type { AfterStart } from '../requests/admit/after-start.js'
 import type { NodeRequest } from '../requests/exchanges/node-request.js'
 import { addCookies, beforeHeaders, cookiesOf, guardHeaders } from '../requests/respond/node-headers.js'
 import { cookieList, planResponse } from '../requests/respond/response-plan.js'
-import { NONE, type SessionGate } from '../requests/session-gate.js'
+import { gateOf, NONE, type SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
 import { hasSessionId, holdOutput } from './response-guard.js'
 import { visitOf } from './store-visit.js'
@@ -16,7 +18,6 @@ export interface RouteCookieOptions
     ClusterSessionOptions,
     | 'cluster'
     | 'secret'
-    | 'cookie'
     | 'routeCookie'
     | 'seenCookie'
     | 'catchUpMs'
@@ -28,6 +29,13 @@ export interface RouteCookieOptions
   > {
   /** Name of the session library's cookie. Default: `connect.sid`, `sessionId` or `koa.sess`, as in the library. */
   readonly name?: string
+  /** Attributes of the session library's cookie. The helper cookies get the same. */
+  readonly cookie?: LibraryCookieOptions
+}
+
+/** The gate of a `routeCookie`. `name`: the default name of the library's cookie. */
+export function routeGateOf(name: string, options: RouteCookieOptions): AfterStart<SessionGate<IncomingMessage>> {
+  return gateOf({ name, ...options } as ClusterSessionOptions, 'store')
 }
 
 /** What a session library did for one request. Read when the headers of the response go out. */

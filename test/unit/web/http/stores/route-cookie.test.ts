@@ -253,3 +253,29 @@ test('a malformed cookie is deleted at the first look, and one with another sign
   t.is(cookiesOf(await request(app).get('/look').set('Cookie', `tribeline_route=node2; ${seen}`)).size, 0)
   t.deepEqual([stats.refusedTokens, stats.stale, stats.waits], [3, 0, 0])
 })
+
+test('the helper cookies get the SameSite that express-session makes of the same option', async t => {
+  for (const sameSite of [true, false, 'lax', 'Lax', 'Strict', 'None', 'auto'] as const) {
+    for (const protocol of ['http', 'https']) {
+      const [cluster] = twoManagers()
+      const cookie = { secure: 'auto', sameSite } as const
+      const theirs = { secret, resave: false, saveUninitialized: false, proxy: true, cookie: cookie as never }
+      const app = express()
+        .use(routeCookie({ cluster, secret, cookie }), session({ ...theirs, store: new TribelineStore({ cluster }) }))
+        .use((req, res) => void res.json((req.session.views = 1)))
+      const { headers } = await request(app).get('/').set(BROWSER).set('X-Forwarded-Proto', protocol)
+      const sites = Object.fromEntries(
+        [headers['set-cookie'] ?? []].flat().map(one => [one.split('=')[0], /SameSite=\w+/.exec(one)?.[0]]),
+      )
+      const site = sites['connect.sid']
+      t.deepEqual(
+        sites,
+        { 'connect.sid': site, tribeline_route: site, 'tribeline_seen.id': site, tribeline_seen: site },
+        `${sameSite} over ${protocol}`,
+      )
+    }
+  }
+  const [cluster] = twoManagers()
+  for (const sameSite of ['Auto', 'loose', 1])
+    t.throws(() => routeCookie({ cluster, secret, cookie: { sameSite } as never }), { message: /cookie\.sameSite/ })
+})
