@@ -4,12 +4,16 @@ import type { AddressInfo } from 'node:net'
 import { deserialize, serialize } from 'node:v8'
 import test from 'ava'
 import * as fc from 'fast-check'
-import { Server, type ServerOptions } from 'socket.io'
+import { Server, type ServerOptions, type Socket } from 'socket.io'
 import { io as connect } from 'socket.io-client'
+import { WebSocket } from 'ws'
 import { createCluster } from '../../lib/index.js'
+import dropIn from '../../lib/web/http/express-session.js'
+import { clusterSession, sessionOf } from '../../lib/web/http/index.js'
 import { createAdapter } from '../../lib/web/socket-io/index.js'
 import { fromPayload, toPayload } from '../../lib/web/socket-io/payload.js'
 import { PATIENCE_MS, received, socketServer, visit } from '../conformance/socket-io-suite.js'
+import { BROWSER } from '../helpers/http-client.js'
 import { loopbackGroup, type Teardown, until } from '../helpers/loopback-cluster.js'
 import { StateGroup } from '../helpers/state-group.js'
 
@@ -179,3 +183,59 @@ test.serial('Socket.IO: connectionStateRecovery causes a warning', async t => {
   new Server({ adapter: createAdapter(cluster), connectionStateRecovery: {} })
   t.regex(String(await warned), /no connectionStateRecovery/)
 })
+
+for (const transports of [['websocket'], ['polling', 'websocket']]) {
+  test(`Socket.IO: clusterSession on the engine gives a socket its session, with ${transports.join(' and ')}`, async t => {
+    const join = loopbackGroup(t)
+    const [a, b] = [await join('a'), await join('b')]
+    const [ofA, ofB] = [a, b].map(cluster => clusterSession({ cluster, secret: 'of this test', rolling: true }))
+    const server = createServer((req, res) =>
+      ofA!(req, res, () =>
+        sessionOf(req)
+          ?.login('ann')
+          .then(() => res.end()),
+      ),
+    )
+    const io = new Server(server)
+    io.engine.use(ofB!)
+    t.teardown(() => io.close())
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+    const open = async (cookie: string) => {
+      const client = connect(url, { transports, extraHeaders: { cookie }, forceNew: true })
+      t.teardown(() => void client.close())
+      const socket = await new Promise<Socket>(resolve => io.once('connection', resolve))
+      if (socket.conn.transport.name !== 'websocket') await once(socket.conn, 'upgrade')
+      return sessionOf(socket.request)!
+    }
+    t.is((await open('')).principal, undefined)
+
+    const cookies = (await fetch(url)).headers.getSetCookie().map(one => one.split(';')[0])
+    const session = await open(cookies.join('; '))
+    t.is(session.principal, 'ann')
+    session.set('room', 'tea')
+    await session.save()
+    t.is(a.sessions.find(session.id)?.get('room'), 'tea')
+    const ended = once(session.signal, 'abort')
+    await a.users.endAll('ann')
+    await ended
+  })
+}
+
+for (const [name, middleware] of Object.entries({ clusterSession, 'the drop-in': dropIn })) {
+  test(`Socket.IO: with ${name}, a session that begins at a WebSocket handshake gets one intact cookie`, async t => {
+    const cluster = await loopbackGroup(t)('a')
+    const server = createServer()
+    const io = new Server(server)
+    io.engine.use(middleware({ cluster, secret: 'of this test' }))
+    io.engine.use((req: { session: object }, _res: unknown, next: () => void) => {
+      Object.assign(req.session, { room: 'tea' })
+      next()
+    })
+    t.teardown(() => io.close())
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}/socket.io/?EIO=4&transport=websocket`
+    const [{ headers }] = await once(new WebSocket(url, { headers: BROWSER }), 'upgrade')
+    t.regex(String(headers['set-cookie']), /^\w+\.sid=[^;]+; Path=\/; HttpOnly(; SameSite=Lax)?$/)
+  })
+}
