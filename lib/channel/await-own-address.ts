@@ -37,7 +37,12 @@ export async function awaitOwnAddress(
     }
   }
   const answers = new Map<string | undefined, readonly Endpoint[]>()
+  const failures = new Map<string | undefined, string>()
+  const failed = (asked: string, reason: string): void =>
+    void failures.set(asked, `${asked} cannot be looked up (${reason})`)
+  const withFailures = (text: string): string => [...failures.values(), text].join('. ')
   const answered = (peers: readonly Endpoint[], asked?: string): void => {
+    failures.delete(asked)
     answers.set(asked, peers)
     if (peers.some(({ host }) => own.includes(host))) resolve(peers)
     else dial(peers)
@@ -46,16 +51,19 @@ export async function awaitOwnAddress(
   const awaited = `${names.join(' or ')} to list its own address (${listening.join(' or ')})`
   for (let round = 0; round < ROUNDS; round++) {
     if (round === QUIET_ROUNDS) {
-      const why = 'An older answer from a DNS cache may lack other members'
+      const why = withFailures('An older answer from a DNS cache may lack other members')
       warn('TRIBELINE_WAITING', `The member ${name} has not started: it waits for ${awaited}. ${why}`)
     }
-    dns.find({ found: answered, failed() {} })
+    dns.find({ found: answered, failed })
     members.find({ found: dial, failed() {} })
     const peers = await inTime(clock, promise, ROUND_MS)
     if (peers !== undefined) return [...new Set([peers, ...answers.values()])].flat()
     if (hasEnded()) return []
   }
   const remedy = 'In Kubernetes, the headless Service must select this pod, and needs publishNotReadyAddresses: true'
-  warn('TRIBELINE_ALONE', `The member ${name} has waited in vain for ${awaited}, and may start alone. ${remedy}`)
+  warn(
+    'TRIBELINE_ALONE',
+    `The member ${name} has waited in vain for ${awaited}, and may start alone. ${withFailures(remedy)}`,
+  )
   return []
 }

@@ -7,6 +7,8 @@ import type { Discovery, DiscoveryHandlers } from './discovery.js'
 /** Look-ups at a time. The system has few threads for them, and files are read by the same ones. */
 const LOOKUPS_MAX = 2
 
+const NO_SRV_NAME = 'ENOTFOUND; SRV lookups ignore search domains, so write the full name, or add a port'
+
 /** A name to look up. Without a port, its SRV records have the ports. */
 type Name = Pick<WrittenAddress, 'host' | 'port'>
 
@@ -60,7 +62,7 @@ export class ListedMembers implements Discovery {
       } catch (error) {
         const { code, message } = error as Error & { readonly code?: string }
         if (isNoSuchName({ code })) this.unanswered.delete(name)
-        failed(name, code ?? message)
+        failed(name, code === 'ENOTFOUND' && next.port === undefined ? NO_SRV_NAME : (code ?? message))
       }
     }
   }
