@@ -29,11 +29,11 @@ spec:
       # After SIGTERM a server answers for 5 more seconds, until no new request comes. Then it finishes its requests and hands
       # over what only it has. This takes at most 25 seconds by default, and a cleanup 10 more. It needs no preStop hook.
       terminationGracePeriodSeconds: 40
-      # If all pods ran on one node, its failure would end all sessions. With one node, they still start.
+      # Spreads the pods over the nodes. With DoNotSchedule, a drained pod could find no node in the zone of its volume.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
+          whenUnsatisfiable: ScheduleAnyway
           nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels:

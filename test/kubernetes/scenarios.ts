@@ -127,6 +127,7 @@ export const SCENARIOS: readonly Scenario[] = [
       const expired = delay(ANSWER_TTL_MS)
       await shop.kubectl(`apply -f services.yaml -f network-policy.yaml -f ${shop.kind}.yaml`)
       await Promise.all([shop.settled(), expired])
+      assert.equal(new Set(shop.nodes.pods.map(({ object }) => object.spec.nodeName)).size, 3)
     },
   },
   {
@@ -161,6 +162,24 @@ export const SCENARIOS: readonly Scenario[] = [
     title: 'a drain of each node',
     async run(shop) {
       for (const node of shop.nodes.names) await shop.drain(node)
+    },
+  },
+  {
+    title: 'a drain of a pod whose volume cannot leave its zone',
+    onlyFor: 'statefulset',
+    async run(shop) {
+      await shop.scale(2)
+      // The only other node of the zone has a pod already, and the node outside of it has none.
+      const [drained, other] = shop.nodes.pods.map(({ object }) => object.spec.nodeName)
+      const zone = 'topology.kubernetes.io/zone'
+      await shop.kubectl(`label nodes --all ${zone}=far`)
+      await shop.kubectl(`label nodes ${drained} ${other} --overwrite ${zone}=near`)
+      await shop.kubectl(`label persistentvolumes --all ${zone}=near`)
+      await shop.kubectl(`drain ${drained} --timeout 100s`)
+      await shop.settled()
+      await shop.kubectl(`label nodes,persistentvolumes --all ${zone}-`)
+      await shop.kubectl(`uncordon ${drained}`)
+      await shop.scale(3)
     },
   },
   { title: 'a vanished node', run: shop => shop.loseNode() },
