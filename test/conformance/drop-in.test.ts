@@ -302,6 +302,13 @@ test('req.sessionStore reaches the other sessions', async t => {
   t.is(await textOf(new Browser(port).get('/')), '0')
 })
 
+test("a session's lifetime is rounded up to whole seconds", async t => {
+  const options = { cluster: oneManager(), secret, cookie: { maxAge: 1_200 } }
+  const browser = new Browser(await serveDropIn(t, options, shop))
+  await browser.get('/click')
+  t.is((await upgradeSession(options)(upgradeOf(browser)))?.maxInactiveInterval, 2)
+})
+
 test('a WebSocket reloads and saves its session without a response', async t => {
   const options = { cluster: oneManager(), secret, prefix: 'shop:' }
   const browser = new Browser(await serveDropIn(t, options, shop))
