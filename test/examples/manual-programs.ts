@@ -102,6 +102,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       ),
     check: answers('/admin/api/report', /"members"/),
   },
+  'monitoring.md js 2': { program: code => SHOP + code, check: answers('/own-metrics', /^tribeline_ready/m) },
   'cli.md sh 1': {
     program: () => `${SHOP}await cluster.users.login(cluster.sessions.create(), 'ann')`,
     check: code => assert.match(shell(code), /ann/),
