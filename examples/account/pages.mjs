@@ -1,3 +1,5 @@
+export const PASSWORD_LENGTH_MIN = 8
+
 const escaped = text => text.replace(/[&<>"']/g, character => `&#${character.charCodeAt(0)};`)
 
 const page = (title, body) => `<!doctype html>
@@ -16,28 +18,40 @@ const page = (title, body) => `<!doctype html>
   ul { margin: 0; padding: 0; border-top: 1px solid #d0d7de }
   li, header { display: flex; justify-content: space-between; align-items: center; gap: 1rem }
   li { padding: 0.6rem 0; border-bottom: 1px solid #d0d7de }
-  small, [role="status"] { display: block; margin: 0; color: #59636e }
-  [role="alert"] { color: #b42318 }
+  button:disabled { opacity: 0.6; cursor: progress }
+  small, #socket { display: block; margin: 0; color: #59636e }
+  form [role] { margin: 0.75rem 0; padding: 0.5rem 0.75rem; border-radius: 6px; color: #116329; background: #dafbe1 }
+  form [role="alert"] { color: #a40e26; background: #ffebe9 }
 </style>
+<script>
+  // After a double click, the browser would drop the first response, although the server has acted on its request.
+  const disableButtons = isOff => document.querySelectorAll('button').forEach(button => (button.disabled = isOff))
+  addEventListener('submit', () => disableButtons(true))
+  // The user has come back to this page, or has stopped the request.
+  addEventListener('pageshow', () => disableButtons(false))
+  window.navigation?.addEventListener('navigateerror', () => disableButtons(false))
+</script>
 <h1>${escaped(title)}</h1>
 ${body}`
 
 const form = (action, fields, button) =>
   `<form method="post" action="${action}">${fields}<button>${button}</button></form>`
-const password = (label, name, use = 'current') =>
-  `<label>${label} <input type="password" name="${name}" autocomplete="${use}-password" required></label>`
-const failure = hasFailed => (hasFailed ? '<p role="alert">That is wrong, or there were too many attempts.</p>' : '')
+const password = (label, name, attributes = 'autocomplete="current-password"') =>
+  `<label>${label} <input type="password" name="${name}" ${attributes} required></label>`
+const message = (role, text) => (text === undefined ? '' : `<p role="${role}">${escaped(text)}</p>`)
 
-export function loginPage(hasFailed = false) {
-  const fields = `<label>Name <input name="user" autocomplete="username" required></label>
+export function loginPage({ error, user = '', remembers = false } = {}) {
+  const fields = `${message('alert', error)}
+    <label>Name <input name="user" value="${escaped(user)}" autocomplete="username" required></label>
     ${password('Password', 'password')}
-    <label><input type="checkbox" name="remember"> Remember me</label>`
-  return page('Log in', failure(hasFailed) + form('/login', fields, 'Log in'))
+    <label><input type="checkbox" name="remember" ${remembers ? 'checked' : ''}> Remember me</label>`
+  return page('Log in', form('/login', fields, 'Log in'))
 }
 
-export function confirmPage(hasFailed = false) {
-  const fields = `<p>Enter your password, and then repeat the action.</p>${password('Password', 'password')}`
-  return page('Confirm that it is you', failure(hasFailed) + form('/confirm', fields, 'Confirm'))
+export function confirmPage(error) {
+  const fields = `<p>Enter your password, and then repeat the action.</p>
+    ${message('alert', error)}${password('Password', 'password')}`
+  return page('Confirm that it is you', form('/confirm', fields, 'Confirm'))
 }
 
 function deviceItem({ name, idleMs, handle, isCurrent }) {
@@ -47,15 +61,18 @@ function deviceItem({ name, idleMs, handle, isCurrent }) {
   return `<li><div>${escaped(name)}<small>${use}</small></div>${end}</li>`
 }
 
-export function accountPage(user, devices, isComplete) {
+export function accountPage(user, devices, isComplete, { error, notice } = {}) {
+  const fields = `${message('alert', error)}${message('status', notice)}
+    ${password('Current password', 'current')}
+    ${password('New password', 'password', `autocomplete="new-password" minlength="${PASSWORD_LENGTH_MIN}"`)}`
   return page(
     `Account of ${user}`,
     `<header><p role="status" id="socket">Connecting</p>${form('/logout', '', 'Log out')}</header>
     <h2>Devices</h2>
     <ul>${devices.map(deviceItem).join('')}</ul>
     ${isComplete ? '' : '<p>Some devices may be missing. Try again later.</p>'}
-    <h2>Password</h2>
-    ${form('/password', password('Current password', 'current') + password('New password', 'password', 'new'), 'Change')}
+    <h2 id="password">Password</h2>
+    ${form('/password#password', fields, 'Change')}
     <script src="/socket.io/socket.io.js"></script>
     <script>
       const show = text => () => (document.getElementById('socket').textContent = text)

@@ -19,7 +19,8 @@ export async function openPasswords(cluster) {
 
   async function check(user, password) {
     if (typeof user !== 'string' || user === '' || user.length > 64 || typeof password !== 'string') return false
-    if (attempts.add(user, 1, { windowMs: 60_000 }).count > ATTEMPTS_PER_MINUTE) return false
+    const { count } = await attempts.add(user, 1, { windowMs: 60_000, window: 'first-hit', exact: true })
+    if (count > ATTEMPTS_PER_MINUTE) return false
     // An unknown name takes as long as a known one.
     const key = await keyOf(password, stored.get(user)?.salt ?? '')
     // The entry is read again, because the password may have changed meanwhile.

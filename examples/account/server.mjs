@@ -5,7 +5,7 @@ import { Server } from 'socket.io'
 import { createCluster, readSecrets } from 'tribeline'
 import session, { sessionOf, upgradeSession } from 'tribeline/express-session'
 import { deviceName } from './device-name.mjs'
-import { accountPage, confirmPage, loginPage } from './pages.mjs'
+import { accountPage, confirmPage, loginPage, PASSWORD_LENGTH_MIN } from './pages.mjs'
 import { openPasswords } from './passwords.mjs'
 
 const DAY_SECONDS = 86_400
@@ -36,9 +36,10 @@ const sessions = session({
 const isSameOrigin = ({ headers }) => URL.parse(headers.origin ?? '')?.host === (headers.host ?? '')
 /** A session id is a secret, so the page gets only its hash. */
 const handleOf = id => hash('sha256', id)
+const wrong = what => `The ${what} is wrong, or there were too many attempts.`
 
 async function logIn(req, user, remembers) {
-  // With a list, nothing of an earlier user of this browser stays.
+  // With a list, even the same user gets a new session, without the earlier lifetime and confirmation.
   await sessionOf(req).login(user, { keep: [] })
   req.session.device = deviceName(req.get('user-agent'))
   if (remembers) req.session.cookie.maxAge = REMEMBER_MS
@@ -54,8 +55,10 @@ app.use(express.urlencoded(), sessions)
 
 app.post('/login', async (req, res) => {
   const { user, password, remember } = req.body ?? {}
-  if (!(await passwords.check(user, password))) return res.status(401).send(loginPage(true))
-  await logIn(req, user, remember !== undefined)
+  const remembers = remember !== undefined
+  if (!(await passwords.check(user, password)))
+    return res.status(401).send(loginPage({ error: wrong('name or password'), user: String(user ?? ''), remembers }))
+  await logIn(req, user, remembers)
   res.redirect(303, '/')
 })
 
@@ -71,7 +74,7 @@ app.use((req, res, next) => {
   res.status(401).send(loginPage())
 })
 
-app.get('/', async (req, res) => {
+async function accountOf(req, messages) {
   const { sessions, isComplete } = await cluster.users.listSessions(req.user)
   const describe = async ({ id, idleMs }) => {
     // With `manager: 'backup'` or a database, this fetches the session. It does not count as a use.
@@ -79,13 +82,23 @@ app.get('/', async (req, res) => {
     const name = cluster.sessions.find(id)?.get('device') ?? 'Another application'
     return { name, idleMs, handle: handleOf(id), isCurrent: id === sessionOf(req).id }
   }
-  res.send(accountPage(req.user, await Promise.all(sessions.map(describe)), isComplete))
+  return accountPage(req.user, await Promise.all(sessions.map(describe)), isComplete, messages)
+}
+
+app.get('/', async (req, res) => {
+  const { notice } = req.session
+  delete req.session.notice
+  res.send(await accountOf(req, { notice }))
 })
 
+// A form with an error has these addresses, so the user may open them again.
+app.get(['/login', '/confirm', '/devices/end', '/password'], (_req, res) => res.redirect('/'))
+
 app.post('/confirm', async (req, res) => {
-  if (!(await passwords.check(req.user, req.body?.password))) return res.status(401).send(confirmPage(true))
+  if (!(await passwords.check(req.user, req.body?.password)))
+    return res.status(401).send(confirmPage(wrong('password')))
   // The session gets a new id, so a stolen copy of its cookie does not get the confirmation.
-  await sessionOf(req).login(req.user, { keep: true })
+  await sessionOf(req).login(req.user)
   req.session.confirmedAt = Date.now()
   res.redirect(303, '/')
 })
@@ -105,15 +118,19 @@ app.post('/devices/end', needsConfirmation, async (req, res) => {
 
 app.post('/password', async (req, res) => {
   const { current, password } = req.body ?? {}
-  if (typeof password !== 'string' || password.length < 8) return res.status(400).send('Use 8 or more characters.')
-  if (!(await passwords.check(req.user, current))) return res.status(401).send('The current password is wrong.')
+  const refuse = async (status, error) => res.status(status).send(await accountOf(req, { error }))
+  if (typeof password !== 'string' || password.length < PASSWORD_LENGTH_MIN)
+    return refuse(400, `The new password needs ${PASSWORD_LENGTH_MIN} or more characters.`)
+  if (!(await passwords.check(req.user, current))) return refuse(401, wrong('current password'))
   const remembers = req.session.cookie.originalMaxAge !== null
   await passwords.set(req.user, password)
   // This ends the current session and its sign-on too, because somebody may have copied their cookies.
   const { outcome } = await cluster.users.endAll(req.user, { copies: 'all' })
   await logIn(req, req.user, remembers)
-  if (outcome === 'unknown') res.send('The password has changed. Some devices may stay logged in for a while.')
-  else res.redirect(303, '/')
+  const others =
+    outcome === 'met' ? 'and your other devices are logged out' : 'but other devices may stay logged in for a while'
+  req.session.notice = `Your password has changed, ${others}.`
+  res.redirect(303, '/')
 })
 
 const server = app.listen(process.env.PORT ?? 8080)
