@@ -1,12 +1,11 @@
 import { EventEmitter, once } from 'node:events'
-import { createServer } from 'node:http'
+import { createServer, get } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { deserialize, serialize } from 'node:v8'
 import test from 'ava'
 import * as fc from 'fast-check'
 import { Server, type ServerOptions, type Socket } from 'socket.io'
 import { io as connect } from 'socket.io-client'
-import { WebSocket } from 'ws'
 import { createCluster } from '../../lib/index.js'
 import dropIn from '../../lib/web/http/express-session.js'
 import { clusterSession, sessionOf } from '../../lib/web/http/index.js'
@@ -234,8 +233,11 @@ for (const [name, middleware] of Object.entries({ clusterSession, 'the drop-in':
     })
     t.teardown(() => io.close())
     await once(server.listen(0, '127.0.0.1'), 'listening')
-    const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}/socket.io/?EIO=4&transport=websocket`
-    const [{ headers }] = await once(new WebSocket(url, { headers: BROWSER }), 'upgrade')
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/socket.io/?EIO=4&transport=websocket`
+    const key = { 'sec-websocket-version': 13, 'sec-websocket-key': btoa('sixteen letters.') }
+    const handshake = get(url, { headers: { ...BROWSER, ...key, connection: 'upgrade', upgrade: 'websocket' } })
+    const [{ headers }, socket] = await once(handshake, 'upgrade')
+    socket.destroy()
     t.regex(String(headers['set-cookie']), /^\w+\.sid=[^;]+; Path=\/; HttpOnly(; SameSite=Lax)?$/)
   })
 }

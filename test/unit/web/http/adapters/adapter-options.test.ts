@@ -40,7 +40,7 @@ const refused: readonly (readonly [options: object, message: RegExp])[] = [
   [{ cookie: { httponly: true } }, /^Option cookie\.httponly must be one of the known names/],
   [{ cookie: { httpOnly: 'false' } }, /^Option cookie\.httpOnly must be true or false; got "false"$/],
   [{ cookie: { secure: 'yes' } }, /^Option cookie\.secure must be true, false or 'auto'; got "yes"$/],
-  [{ cookie: { sameSite: true } }, /^Option cookie\.sameSite must be one of 'lax', 'strict', 'none'; got true$/],
+  [{ cookie: { sameSite: 'loose' } }, /^Option cookie\.sameSite must be .*'lax', 'strict', 'none'.*; got "loose"$/],
   [{ cookie: { maxAge: '1h' } }, /^Option cookie\.maxAge must be a positive number of milliseconds; got "1h"$/],
   [{ cookie: { path: 'shop' } }, /^Option cookie\.path must be a path: '\/' .*; got "shop"$/],
   [{ cookie: { domain: 'localhost:80' } }, /^Option cookie\.domain must be a host name, without a port; got "loc/],
@@ -76,6 +76,18 @@ for (const [options, message] of refused) {
     await t.throwsAsync(async () => app.register(fastifySession, given), { code, message })
   })
 }
+
+test("only routeCookie takes express-session's further values of sameSite", t => {
+  for (const sameSite of [true, 'auto']) {
+    const given = { cluster, secret, cookie: { sameSite } } as never
+    for (const adapter of [clusterSession, koaSession, honoSession])
+      t.throws(() => void adapter(given), {
+        code,
+        message: /^Option cookie\.sameSite must be one of 'lax', 'strict', 'none';/,
+      })
+    t.notThrows(() => routeCookie(given))
+  }
+})
 
 test('the cookie of a sign-on has a name that browsers take with its attributes', t => {
   const [member] = userMembers()
