@@ -234,7 +234,7 @@ for (const [name, middleware] of Object.entries({ clusterSession, 'the drop-in':
     t.teardown(() => io.close())
     await once(server.listen(0, '127.0.0.1'), 'listening')
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/socket.io/?EIO=4&transport=websocket`
-    const key = { 'sec-websocket-version': 13, 'sec-websocket-key': btoa('sixteen letters.') }
+    const key = { 'sec-websocket-version': '13', 'sec-websocket-key': btoa('sixteen letters.') }
     const handshake = get(url, { headers: { ...BROWSER, ...key, connection: 'upgrade', upgrade: 'websocket' } })
     const [{ headers }, socket] = await once(handshake, 'upgrade')
     socket.destroy()
