@@ -8,11 +8,10 @@ import { registerHooks } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { createInterface } from 'node:readline'
-import { setTimeout as delay } from 'node:timers/promises'
 import express from 'express'
 import { AdminService, adminHandler, metricsText } from '../../lib/admin/index.js'
 import type { Cluster } from '../../lib/index.js'
-import { loopbackGroup } from '../helpers/loopback-cluster.js'
+import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 import { blocksOf } from './manual-blocks.js'
 
 const RULES = 'examples/prometheus/alerts.yml'
@@ -61,15 +60,18 @@ async function scrapeRecipes(cluster: Cluster): Promise<void> {
   const child = spawn('prometheus', flags, { cwd, stdio: ['ignore', 'ignore', 'pipe'] })
   try {
     let address: string | undefined
+    let isReady = false
+    // The two lines come in either order.
     for await (const line of createInterface({ input: child.stderr })) {
       address ??= /Listening on.* address=(\S+)/.exec(line)?.[1]
-      if (line.includes('Server is ready') && address !== undefined) break
+      isReady ||= line.includes('Server is ready')
+      if (isReady && address !== undefined) break
     }
     child.stderr.resume()
     const call = async (path: string) => JSON.parse(await (await fetch(`http://${address}/api/v1/${path}`)).text()).data
     const jobsWith = async (query: string): Promise<string[]> =>
       (await call(`query?query=${query}`)).result.map(({ metric }: { metric: { job: string } }) => metric.job).sort()
-    while ((await jobsWith('up')).length < 3) await delay(200)
+    await until(async () => (await jobsWith('up')).length === 3, 60_000)
     for (const { scrapeUrl, lastError } of (await call('targets')).activeTargets) assert.equal(lastError, '', scrapeUrl)
     assert.deepEqual(await jobsWith('tribeline_cluster_members_answering==2'), ['shop'])
     for (const metric of ['orders_total', 'tribeline_writes_total{job!="shop"}'])
