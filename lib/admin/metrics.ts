@@ -22,7 +22,7 @@ export interface MetricsText {
 }
 
 /**
- * Returns the metrics for Prometheus. To serve them together with your own, append the text to that of your registry.
+ * Returns the metrics for Prometheus. To serve them with your own, put the text before that of your registry, without its empty lines.
  *
  * @throws {TribelineError} with the code `MISSING_PACKAGE` if neither prom-client nor `@prometheus-io/client` is installed
  * @throws {InvalidOptionError} for another scope

@@ -103,7 +103,7 @@ export function sharedProblemsOf(statuses: readonly MemberStatus[]): string[] {
   return [
     ...leaderless.map(
       ([name]) =>
-        `Nobody leads ${name}, so its jobs do not run. Check that as many members as its quorum are running and connected`,
+        `Nobody leads ${name}, so its jobs do not run. Check that half of the hosts, or its quorum, are running and connected`,
     ),
     ...statuses.flatMap(({ name, shared }) => shared.deploy?.problems.map(text => `On ${name}, ${text}`) ?? []),
   ]

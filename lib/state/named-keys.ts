@@ -91,9 +91,12 @@ function ofCounters(counters: Counters, names: KeyNames): NamedKeys {
       ...(window === 'block' ? { isBlock: true } : { count }),
       ...ttlOf(entries, endMs),
     }))
-  // A store keeps a long key under its hash.
-  const existing = (key: string): string[] =>
-    [...new Set([key, shortened(key)])].filter(one => describe(one).length > 0)
+  // A store keeps a long key under its hash, with or without its prefix.
+  const existing = (key: string): string[] => {
+    const heads = ['', ...names.prefixes.map(prefix => `${prefix}:`)].filter(head => key.startsWith(head))
+    const forms = heads.map(head => head + shortened(key.slice(head.length)))
+    return [...new Set([key, ...forms])].filter(one => describe(one).length > 0)
+  }
   return {
     entries,
     names,

@@ -21,7 +21,8 @@ export class ThrottlerStorageTribeline {
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
   constructor(options: LimiterStoreOptions) {
     checkNames(options, STORE_OPTIONS)
-    this.#counters = new StoreCounters(options, { prefix: options.prefix ?? 'throttler' })
+    this.#counters = new StoreCounters(options, 'throttler')
+    this.#counters.describeLimiter('', Number.NaN)
   }
 
   /** Counts a hit. The first one above `limit` blocks the key for `blockMs`, or with 0 until its window ends. */

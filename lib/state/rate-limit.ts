@@ -1,14 +1,16 @@
 /** Everything that applications import from `tribeline/rate-limit`. */
 
 import { accepted, checkNames } from '../base/options.js'
-import type { Count, Counters, CountOptions } from './counters.js'
+import type { Count, CountOptions } from './counters.js'
 import { OF_LIMITER } from './counting/exact-hits.js'
 import { WINDOW } from './counting/windows.js'
 import { type LimiterStoreOptions, STORE_OPTIONS, StoreCounters, shortened } from './store-counters.js'
 
+const DEFAULT_NAME = 'rl:'
+
 /** Options of {@link RateLimitStore}. */
 export interface RateLimitStoreOptions extends LimiterStoreOptions {
-  /** The name of the counters. Default: one with the limiter's `windowMs` and `limit`, such as `rl:60000:100`. */
+  /** The name of the counters. Default `rl:`, where each key begins with its limiter's `windowMs` and `limit`. */
   readonly prefix?: string | undefined
 }
 
@@ -32,33 +34,32 @@ export interface RateLimitHits {
 export class RateLimitStore {
   readonly localKeys: boolean = false
   readonly #counters: StoreCounters
-  readonly #givenPrefix: string | undefined
-  #prefix: string
-  #options: (CountOptions & { readonly exact: boolean; readonly [OF_LIMITER]: true }) | undefined
+  readonly #name: string | undefined
+  /** Keeps limiters without a name apart. */
+  #keyPrefix = ''
+  #options: CountOptions & { readonly exact: boolean; readonly [OF_LIMITER]: true }
 
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
   constructor(options: RateLimitStoreOptions) {
     checkNames(options, STORE_OPTIONS)
-    const { prefix } = options
-    this.#counters = new StoreCounters(options, prefix === undefined ? undefined : { prefix })
-    this.#givenPrefix = prefix
-    this.#prefix = prefix ?? 'rl:'
+    this.#name = options.prefix
+    this.#counters = new StoreCounters(options, DEFAULT_NAME)
+    const { isExact: exact, window } = this.#counters
+    this.#options = { windowMs: 60_000, exact, window, [OF_LIMITER]: true }
   }
 
-  /** The name of the counters. A default name is complete once the limiter has called `init`. */
+  /** The limiter uses it to notice a request that is counted twice. */
   get prefix(): string {
-    return this.#prefix
+    return this.#name ?? DEFAULT_NAME + this.#keyPrefix
   }
 
   /** @throws {InvalidOptionError} if the window is not 1 ms to 366 days. Requests fail then, because the limiter may only log this */
   init(limiter: { readonly windowMs: number; readonly limit?: unknown }): void {
-    const { isExact: exact, window } = this.#counters
     // A limit can be a function, or text from the environment.
     const [windowMs, limit] = [Math.ceil(limiter.windowMs), Number(limiter.limit)]
-    const numbers = Number.isNaN(limit) ? [windowMs] : [windowMs, limit]
-    this.#options = { windowMs, exact, window, [OF_LIMITER]: true }
-    this.#prefix = this.#givenPrefix ?? `rl:${numbers.join(':').replaceAll('+', '')}`
-    this.#counters.open({ prefix: this.#prefix, limit })
+    if (this.#name === undefined) this.#keyPrefix = `${windowMs}/${Number.isNaN(limit) ? 'varying' : limit}:`
+    this.#counters.describeLimiter(this.#keyPrefix.slice(0, -1), limit)
+    this.#options = { ...this.#options, windowMs }
     accepted(WINDOW, windowMs, 'windowMs')
   }
 
@@ -69,9 +70,9 @@ export class RateLimitStore {
   /** Never rejects, because express-rate-limit 7 calls it after the response and catches nothing. The hit may then stay counted. */
   async decrement(key: string): Promise<void> {
     try {
-      const counters = await this.#ready()
+      const counters = await this.#counters.ready()
       // The hit may belong to a window that is over. The counters check that, so that no later hit overtakes the refund.
-      await counters.add(shortened(key), -1, this.#options!)
+      await counters.add(this.#keyOf(key), -1, this.#options)
     } catch {
       // The next `increment` reports the cause, if it lasts.
     }
@@ -83,21 +84,20 @@ export class RateLimitStore {
   }
 
   async resetKey(key: string): Promise<void> {
-    await (await this.#ready()).reset(shortened(key))
+    await (await this.#counters.ready()).reset(this.#keyOf(key))
   }
 
   async resetAll(): Promise<void> {
-    await (await this.#ready()).clear()
+    await (await this.#counters.ready()).resetAll(this.#keyPrefix)
   }
 
-  #ready(): Promise<Counters> {
-    if (this.#options === undefined) this.init({ windowMs: 60_000 })
-    return this.#counters.ready()
+  #keyOf(key: string): string {
+    return this.#keyPrefix + shortened(key)
   }
 
   async #add(key: string, by: number): Promise<Count> {
-    const counters = await this.#ready()
-    return await this.#counters.hold(by, counters.add(shortened(key), by, this.#options!))
+    const counters = await this.#counters.ready()
+    return await this.#counters.hold(by, counters.add(this.#keyOf(key), by, this.#options))
   }
 }
 

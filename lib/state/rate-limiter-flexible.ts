@@ -49,8 +49,8 @@ export class RateLimiterTribeline extends Store {
     if (!Number.isInteger(this.points)) throw new InvalidOptionError('points', 'a whole number', this.points)
     if (!(this.blockDuration >= 0))
       throw new InvalidOptionError('blockDuration', 'a number of seconds that is not negative', this.blockDuration)
-    const { keyPrefix, points: limit } = this
-    this.#counters = new StoreCounters(options, { prefix: options.prefix ?? 'rlflx', keyPrefix, limit })
+    this.#counters = new StoreCounters(options, 'rlflx')
+    this.#counters.describeLimiter(this.keyPrefix, this.points)
   }
 
   /**

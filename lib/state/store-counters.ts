@@ -33,54 +33,43 @@ export interface LimiterStoreOptions extends CountersOptions {
 /** The names of {@link LimiterStoreOptions}. */
 export const STORE_OPTIONS: readonly string[] = ['cluster', 'prefix', 'exact', 'window', ...Object.keys(COUNTERS_RULES)]
 
-/** What a store knows of its limiter. */
-interface Limiter {
-  /** The name of its counters. */
-  readonly prefix: string
-  /** What it puts before its keys, followed by a colon. */
-  readonly keyPrefix?: string
-  /** A key with a higher count is blocked. NaN or missing if that is not known. */
-  readonly limit?: number
-}
-
 /** The counters of a store for rate limits. Its options are checked at once, although the cluster may start later. */
 export class StoreCounters {
   readonly isExact: boolean
   readonly window: 'aligned' | 'first-hit'
-  readonly #start: EagerStart<CountersHost, CountersHost>
-  readonly #options: CountersOptions
-  #limiter: Limiter | undefined
-  #counters: Counters | undefined
+  readonly #start: EagerStart<Counters, CountersHost>
+  #queue: RequestQueue | undefined
+  #describe: ((counters: Counters) => void) | undefined
 
-  /** Without `limiter`, call {@link open} before the first hit. */
-  constructor(options: LimiterStoreOptions, limiter?: Limiter) {
-    const { cluster, prefix, exact = true, window = 'first-hit', flushMs, maxSize, persist } = options
-    if (prefix !== undefined) accepted(NAME_RULE, prefix, 'prefix')
-    this.#options = { flushMs, maxSize, persist }
-    resolve(COUNTERS_RULES, this.#options)
+  constructor(options: LimiterStoreOptions, defaultPrefix: string) {
+    const { cluster, prefix = defaultPrefix, exact = true, window = 'first-hit', flushMs, maxSize, persist } = options
+    accepted(NAME_RULE, prefix, 'prefix')
+    resolve(COUNTERS_RULES, { flushMs, maxSize, persist })
     accepted(flag(true), exact, 'exact')
     accepted(WINDOW_KIND, window, 'window')
     this.isExact = exact
     this.window = window
-    this.#limiter = limiter
-    const started = (host: CountersHost): CountersHost => {
+    const open = (host: CountersHost): Counters => {
       if (typeof host?.counters !== 'function') throw new InvalidOptionError('cluster', 'a cluster', host)
-      if (this.#limiter !== undefined) this.#openOn(host)
-      return host
+      this.#queue = host.requestQueue
+      const counters = host.counters(prefix, { flushMs, maxSize, persist })
+      this.#describe?.(counters)
+      return counters
     }
-    this.#start = new EagerStart(cluster, started, 'Calls of the store for rate limits fail')
+    this.#start = new EagerStart(cluster, open, 'Calls of the store for rate limits fail')
   }
 
-  /** Opens the counters as soon as the cluster runs, so that a server without requests has a copy too. */
-  open(limiter: Limiter): void {
-    this.#limiter = limiter
-    this.#counters = undefined
-    if (this.#start.now !== undefined) this.#openOn(this.#start.now)
+  /** `keyPrefix`: what the limiter puts before its keys, followed by a colon. `limit`: NaN if it is not known. */
+  describeLimiter(keyPrefix: string, limit: number): void {
+    this.#describe = ({ stored, blocks }) => {
+      stored.names.countPrefix(keyPrefix, 1)
+      blocks.limit(keyPrefix, limit)
+    }
+    if (this.#start.now !== undefined) this.#describe(this.#start.now)
   }
 
   async ready(): Promise<Counters> {
-    const host = this.#start.now ?? (await this.#start.get())
-    const counters = this.#counters ?? this.#openOn(host)
+    const counters = this.#start.now ?? (await this.#start.get())
     await counters.stored.untilReady()
     return counters
   }
@@ -95,16 +84,7 @@ export class StoreCounters {
 
   /** Passes the result of a hit through the request queue. Reads and refunds do not wait, because no new request follows them. */
   hold<T>(by: number, result: T | Promise<T>): T | Promise<T> {
-    const queue = this.#start.now?.requestQueue
-    return by > 0 && queue !== undefined ? queue.hold('limiter', result) : result
-  }
-
-  #openOn(host: CountersHost): Counters {
-    const { prefix, keyPrefix = '', limit = Number.NaN } = this.#limiter as Limiter
-    this.#counters = host.counters(prefix, this.#options)
-    this.#counters.stored.names.countPrefix(keyPrefix, 1)
-    this.#counters.blocks.limit(keyPrefix, limit)
-    return this.#counters
+    return by > 0 && this.#queue !== undefined ? this.#queue.hold('limiter', result) : result
   }
 }
 

@@ -32,12 +32,12 @@ export class Blocks {
     return windowsOf(this.#table, key).some(({ count }) => count > limit)
   }
 
-  /** That of the longest prefix. A prefix is followed by a colon, and may contain some. */
+  /** That of the longest prefix, which may contain colons. The hash of a long key shows none, so it gets the highest limit. */
   #limitOf(key: string): number {
     for (let at = key.lastIndexOf(':'); at > 0; at = key.lastIndexOf(':', at - 1)) {
       const limit = this.#limits.get(key.slice(0, at))
       if (limit !== undefined) return limit
     }
-    return this.#limits.get('') ?? Infinity
+    return Math.max(...this.#limits.values())
   }
 }

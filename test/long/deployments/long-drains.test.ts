@@ -85,17 +85,23 @@ for (const holder of ['delta', 'map'] as const) {
   })
 }
 
-test('a map and counters wait for a new member that copies the sessions before it opens them', async t => {
-  const group = await copying('delta', { folderOf: () => 'host' })
-  group.sim.node('old').map('prices').set('tea', 3)
-  group.sim.node('old').counters('hits').add('ann', 2, DAY)
-  const stopped = group.stop('old', NOW)
-  await group.until(() => group.sim.member('new').node !== undefined)
-  const prices = group.sim.node('new').map('prices')
-  const hits = group.sim.node('new').counters('hits')
-  await group.done(stopped)
-  t.deepEqual([prices.get('tea'), hits.get('ann', DAY).count], [3, 2])
-})
+for (const [where, persist, folderOf] of [
+  ['in memory', false, () => 'host'],
+  ['in a shared folder', undefined, () => 'host'],
+  ['in another folder', undefined, (name: string) => name],
+] as const) {
+  test(`a map and counters ${where} reach a new member that copies the sessions before it opens them`, async t => {
+    const group = await copying('delta', { folderOf })
+    group.sim.node('old').map('prices', { persist }).set('tea', 3)
+    group.sim.node('old').counters('hits').add('ann', 2, DAY)
+    const stopped = group.stop('old', NOW)
+    await group.until(() => group.sim.member('new').node !== undefined)
+    const prices = group.sim.node('new').map('prices', { persist })
+    const hits = group.sim.node('new').counters('hits')
+    await group.done(Promise.all([stopped, prices.ready, hits.ready]))
+    t.deepEqual([prices.get('tea'), hits.get('ann', DAY).count], [3, 2])
+  })
+}
 
 /** `old1` has a map of its own, so its drain waits for `new`, which takes longer than that to copy the sessions. */
 async function withOwnMap(): Promise<SmallContainers> {

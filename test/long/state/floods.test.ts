@@ -31,6 +31,7 @@ const LIMITERS: Record<string, (cluster: Cluster) => Attempt> = {
   'express-rate-limit': expressLimiter,
   'express-rate-limit with approximate counts': cluster => expressLimiter(cluster, { exact: false }),
   'express-rate-limit with maxSize': cluster => expressLimiter(cluster, { maxSize: 5 }),
+  'express-rate-limit with a prefix': cluster => expressLimiter(cluster, { prefix: 'login' }),
   'rate-limiter-flexible': flexibleLimiter,
   'rate-limiter-flexible with blockDuration': cluster => flexibleLimiter(cluster, { blockDuration: 86_400 }),
   'rate-limiter-flexible beside a stricter one': cluster => {

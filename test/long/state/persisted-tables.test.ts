@@ -108,20 +108,6 @@ test('a process that opens a stored map with persist: false warns, and the keys 
   t.regex(hosts.warnings[1]!, /^a3: The stored keys of map:codes are set aside in tribeline-old-tables/)
 })
 
-test('counters that nobody opens are deleted without a warning, once their windows are over', async t => {
-  const hosts = new PersistHosts(1)
-  const [a1] = (await hosts.started('a1')) as [Cluster]
-  for (const windowMs of [60_000, 3_600_000])
-    await hosts.done(a1.counters(`for-${windowMs}`).add('ann', 1, { windowMs, window: 'first-hit', exact: true }))
-  await hosts.crashAll()
-  await hosts.started('a2')
-  await hosts.sim.run(200_000)
-  t.deepEqual(
-    [hosts.folder().volume.files('tribeline-tables'), hosts.warnings],
-    [['tribeline-tables/counters=for-3600000'], []],
-  )
-})
-
 test('a delete that only its journal has reaches the other processes of the host when its writer dies', async t => {
   const hosts = new PersistHosts(1, openAll)
   const [a1, a2] = await hosts.started('a1', 'a2')

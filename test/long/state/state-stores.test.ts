@@ -79,7 +79,7 @@ for (const [version, limit] of [
 
   test(`express-rate-limit ${version}: limiters without a prefix count apart if their numbers differ`, async t => {
     const cluster = await loopbackGroup(t)('a')
-    const limiters = [{ limit: 100 }, { max: 2 }, { limit: 2, windowMs: 60_000 }, { limit: () => 2 }, { limit: 1e21 }]
+    const limiters = [{ limit: 100 }, { max: 2 }, { limit: 2, windowMs: 60_000 }, { limit: () => 2 }]
     const stores = limiters.map(() => new RateLimitStore({ cluster }))
     const errors: unknown[] = []
     const options = {
@@ -92,10 +92,12 @@ for (const [version, limit] of [
     const statuses = []
     for (let n = 0; n < 3; n++) statuses.push((await request(app).get('/')).status)
     t.deepEqual([statuses, errors], [[200, 200, 429], []])
-    t.deepEqual(
-      stores.map(({ prefix }) => prefix),
-      ['rl:900000:100', 'rl:900000:2', 'rl:60000:2', 'rl:900000', 'rl:900000:1e21'],
-    )
+    await stores[1]!.resetAll()
+    t.deepEqual([...cluster.counters('rl:').entries()].map(([key, { count }]) => `${key} ${count}`).sort(), [
+      '60000/2:ann 2',
+      '900000/100:ann 3',
+      '900000/varying:ann 2',
+    ])
   })
 }
 

@@ -42,21 +42,15 @@ export function setTableAside({ fs, root }: OldTablesDeps, name: string): void {
   fs.remove(path.join(to, OUTDATED))
 }
 
-function hasKeys(files: TableFiles, deps: OldTablesDeps): boolean {
-  const steps = countKeys(files, deps)
-  for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value > 0
-}
-
-/** Counts the keys of a stored table that have not expired, and yields between slices. */
-export function* countKeys(files: TableFiles, { clock, random }: OldTablesDeps): Generator<undefined, number> {
+function hasKeys(files: TableFiles, { clock, random }: OldTablesDeps): boolean {
   const table = new Table({ random, shape: { tailBytes: 0 }, periodMs: Infinity, now: () => clock.wall() })
   const opened = files.openAll()
   try {
-    for (const file of opened) yield* mergeFile(table, file)
+    for (const file of opened) Array.from(mergeFile(table, file))
   } finally {
     closeAll(opened)
   }
-  return table.size
+  return table.size > 0
 }
 
 function move(fs: FileSystem, from: string, to: string): void {

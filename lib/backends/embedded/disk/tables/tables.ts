@@ -7,13 +7,12 @@ import { attempt } from '../files/file-errors.js'
 import { type FileSystem, namesIn, syncFolderNow } from '../files/file-system.js'
 import { OLD_TABLES, TABLES } from '../level-folder.js'
 import { DefaultMap } from './default-map.js'
-import { type Job, JobRunner } from './job-runner.js'
-import { countKeys, setTableAside, setTablesAside } from './old-tables.js'
+import { setTableAside, setTablesAside } from './old-tables.js'
 import { TableFiles } from './table-files.js'
 import { TableOnDisk, type TableOnDiskDeps } from './table-on-disk.js'
 import { TableUse, USED_EVERY_MS } from './table-use.js'
 
-/** So long after its start, the holder looks for tables that no process has opened. */
+/** So long after its start, the holder warns of tables that no process has opened. */
 const UNUSED_AFTER_MS = 3 * USED_EVERY_MS
 /** A table that is opened late still gives the other hosts this long to open it too. */
 const AWAIT_MIN_MS = 1_000
@@ -34,14 +33,11 @@ export class Tables implements TableStorage {
   /** The wait for other hosts overlaps with that of the sessions. */
   readonly #awaitUntilMs: number
   readonly #lastSyncs = new Set<Promise<void>>()
-  readonly #jobs: JobRunner
   #timer: Timer | undefined
 
   constructor(deps: TablesDeps) {
     this.#deps = deps
     this.#root = path.join(deps.root, TABLES)
-    // The next start tries again.
-    this.#jobs = new JobRunner(deps.clock, () => {})
     this.#awaitUntilMs = deps.clock.monotonic() + deps.awaitMembersMs
   }
 
@@ -84,7 +80,7 @@ export class Tables implements TableStorage {
    */
   adopt(areValid: boolean, earlierWriter: MemberId | undefined): void {
     const { clock, fs, root } = this.#deps
-    this.#timer ??= clock.setTimer(UNUSED_AFTER_MS, () => this.#jobs.start(this.#checkUnused()))
+    this.#timer ??= clock.setTimer(UNUSED_AFTER_MS, () => attempt(() => this.#warnOfUnused()))
     // Now, so that no process of another user makes it.
     attempt(() => {
       if (fs.stat(this.#root) !== undefined) return
@@ -104,7 +100,6 @@ export class Tables implements TableStorage {
 
   close(): void {
     this.#timer?.cancel()
-    this.#jobs.isClosed = true
   }
 
   #useOf(folder: string): TableUse {
@@ -118,19 +113,12 @@ export class Tables implements TableStorage {
     )
   }
 
-  /** Counters are deleted once their windows are over, because a limiter takes a new name whenever its options change. */
-  *#checkUnused(): Job {
+  #warnOfUnused(): void {
     const { clock, fs, health } = this.#deps
-    const isUnused = (folder: string): boolean =>
-      clock.wall() - (this.#useOf(folder).atMs ?? 0) > UNUSED_AFTER_MS - USED_EVERY_MS
-    const unused = namesIn(fs, this.#root).filter(isUnused)
-    for (const folder of unused.filter(isMap)) {
+    for (const folder of namesIn(fs, this.#root)) {
+      if (clock.wall() - (this.#useOf(folder).atMs ?? 0) <= UNUSED_AFTER_MS - USED_EVERY_MS) continue
       const remedy = `If it is not needed any more, delete ${path.join(TABLES, folder)}`
       health.warn(`It has ${nameOf(folder)}, which no process of this host stores. ${remedy}`)
-    }
-    for (const folder of unused.filter(one => one.startsWith('counters='))) {
-      const count = yield* countKeys(new TableFiles(fs, this.#root, folder), this.#deps)
-      if (count === 0 && isUnused(folder)) fs.remove(path.join(this.#root, folder))
     }
   }
 }
