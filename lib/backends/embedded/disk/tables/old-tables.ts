@@ -33,13 +33,12 @@ export function setTablesAside(deps: OldTablesDeps): string[] {
   return kept
 }
 
-/** As {@link setTablesAside}, for one table whose files are outdated. They count as current if an operator restores them. */
+/** As {@link setTablesAside}, for one table whose files are outdated. */
 export function setTableAside({ fs, root }: OldTablesDeps, name: string): void {
   const [from, to] = [path.join(root, TABLES, name), path.join(root, OLD_TABLES, name)]
   move(fs, from, to)
   fs.remove(from)
   syncFolderNow(fs, path.dirname(from))
-  fs.remove(path.join(to, OUTDATED))
 }
 
 function hasKeys(files: TableFiles, { clock, random }: OldTablesDeps): boolean {
@@ -69,4 +68,6 @@ function move(fs: FileSystem, from: string, to: string): void {
     }
     syncFolderNow(fs, to)
   }
+  // The files count as current if an operator restores them.
+  fs.remove(path.join(to, OUTDATED))
 }
