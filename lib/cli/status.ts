@@ -24,6 +24,8 @@ const FLAGS = {
 } as const
 
 const WATCH_MS = 2_000
+/** A join, a leave or a change of leader is over within this time. */
+const SETTLE_MS = 1_500
 const MIB = 1_048_576
 
 /** The command that shows the members of a group and their problems. */
@@ -49,9 +51,18 @@ async function showStatus(call: Call<Values<typeof FLAGS>>): Promise<ExitCode> {
       else if (values.watch === true) terminal.repaint(textOf(report, terminal))
       else terminal.print(textOf(report, terminal))
     }
+    const ask = async (): Promise<ClusterReport> =>
+      withFailures(await admin.report(), channel.group, channel.local.name)
     for (;;) {
       if (stop.aborted) return ExitCode.done
-      const report = withFailures(await admin.report(), channel.group, channel.local.name)
+      const settledAtMs = runtime.clock.monotonic() + SETTLE_MS
+      let report = await ask()
+      // Members respond at slightly different moments, so one report can catch a rolling update between two steps.
+      const waitMs = settledAtMs - runtime.clock.monotonic()
+      if (report.problems.length > 0 && waitMs > 0 && values.watch !== true) {
+        await sleep(runtime.clock, waitMs)
+        report = await ask()
+      }
       show(report)
       if (values.watch !== true) return report.problems.length === 0 ? ExitCode.done : ExitCode.failed
       await Promise.race([sleep(runtime.clock, WATCH_MS), aborted(stop)])

@@ -149,7 +149,7 @@ test('a map and a Keyv store tell the remaining lifetime of a key, on every memb
   const [here, there] = [a, b].map(cluster => Object.assign(new KeyvTribeline({ cluster }), { namespace: 'codes' }))
   const [map, copy] = [a.map('codes'), b.map('codes')]
   await group.run(1_000)
-  for (const [key, ttlMs] of Object.entries({ long: 60_000, short: 5_000, endless: undefined })) {
+  for (const [key, ttlMs] of Object.entries({ long: 60_000, short: 5_000, endless: Infinity })) {
     map.set(key, 1, { ttlMs })
     void here!.set(key, 1, ttlMs)
   }

@@ -270,6 +270,8 @@ test('a key that is no string is refused', async t => {
     await t.throwsAsync(map.deleteAcked(key), refusal)
   }
   t.deepEqual([...map], [['1', 'kept']])
+  const store = new KeyvTribeline({ cluster: { map: () => map, requestQueue: undefined } as never })
+  for (const key of [{ id: 1 }, undefined] as never[]) await t.throwsAsync(store.set(key, 1), refusal)
 })
 
 test('the store for Keyv replaces the old value also if the time is endless or over', async t => {
