@@ -34,6 +34,8 @@ export interface GroupView {
   viewHash(): string
   /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be isolated. */
   hasEnded(id: MemberId): boolean
+  /** Whether the port of an absent member has since refused a connection, as when a process that hung was killed. */
+  isVacant(id: MemberId): boolean
   /** Whether a member said goodbye after a drain, or before it had joined. */
   hasLeftExcused(id: MemberId): boolean
   clusterTime(): number

@@ -147,7 +147,7 @@ export class Introductions {
     if (result.kind === 'failed') {
       this.counts.dialsFailed++
       debug('%s:%d cannot be reached: %s', endpoint.host, endpoint.port, result.end)
-      table.dialled(endpoint, { kind: 'failed' }, nowMs)
+      table.dialled(endpoint, { kind: 'failed', isRefused: result.end === 'refused' }, nowMs)
       return
     }
     if (result.kind === 'refused') {

@@ -7,6 +7,7 @@ import { WINDOW } from './counting/windows.js'
 import { type LimiterStoreOptions, STORE_OPTIONS, StoreCounters, shortened } from './store-counters.js'
 
 const DEFAULT_NAME = 'rl:'
+const KEY_PREFIX = /^\d+\/[^:]+:/
 
 /** Options of {@link RateLimitStore}. */
 export interface RateLimitStoreOptions extends LimiterStoreOptions {
@@ -84,7 +85,13 @@ export class RateLimitStore {
   }
 
   async resetKey(key: string): Promise<void> {
-    await (await this.#counters.ready()).reset(this.#keyOf(key))
+    const counters = await this.#counters.ready()
+    const own = this.#keyOf(key)
+    // A script has no limiter that calls `init`, so it means the key in all limiters without a name.
+    const others =
+      this.#name === undefined && this.#keyPrefix === '' ? Array.from(counters.entries(), ([one]) => one) : []
+    const keys = new Set([own, ...others.filter(stored => stored.replace(KEY_PREFIX, '') === own)])
+    await Promise.all(Array.from(keys, stored => counters.reset(stored)))
   }
 
   async resetAll(): Promise<void> {

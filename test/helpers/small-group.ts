@@ -5,6 +5,7 @@ export const SMALL_GROUP: GroupView = {
   local: { id: '1'.repeat(32), name: 'a', host: 'h', port: 1 },
   members: [],
   clusterTime: () => 0,
+  isVacant: () => false,
   hasLeftExcused: () => false,
   isOnRing: false,
   isLargeGroup: false,

@@ -11,7 +11,7 @@ interface Release extends Pick<typeof today, 'createCluster'> {
 }
 
 /** A release, and the option `persist` that the application gives to its map. */
-type Version = 'old' | 'old with true' | 'new' | 'new with true' | 'new with false'
+type Version = 'old' | 'old with true' | 'new' | 'new with true' | 'new with false' | 'new without the map'
 
 /** An application with login codes in a map. In `hosts`, each letter stands for a process on that host. */
 class Site extends PersistHosts {
@@ -26,6 +26,7 @@ class Site extends PersistHosts {
   constructor(seed: number, old: Release) {
     const versions = new Map<string, Version>()
     super(seed, (cluster, name) => {
+      if (versions.get(name) === 'new without the map') return
       const option = versions.get(name)?.split(' with ')[1]
       return cluster.map('codes', option === undefined ? {} : { persist: option === 'true' }).ready
     })
@@ -46,7 +47,7 @@ class Site extends PersistHosts {
     for (const name of names) this.#versions.set(name, version)
     this.#steps.push(`start ${names} ${version}`)
     await this.started(...names)
-    this.#running.push(...names)
+    if (version !== 'new without the map') this.#running.push(...names)
     this.#check()
   }
 
@@ -204,6 +205,14 @@ const HISTORIES: Record<string, (site: Site) => Promise<void>> = {
     await site.work()
     await site.stop()
     await site.start('ab', 'new')
+  },
+  async 'a worker that lacks the map holds the folder throughout a rollback'(site) {
+    await site.start('a', 'new without the map')
+    for (const version of ['new', 'old', 'new'] as const) {
+      await site.start('a', version)
+      await site.work()
+      await site.stop()
+    }
   },
   async 'an idle group learns which folders have the map'(site) {
     await site.start('ab', 'old')

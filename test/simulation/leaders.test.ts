@@ -250,6 +250,24 @@ test('a side with half of the hosts forgets a missing one after forgetMemberAfte
   t.deepEqual(await site.watch(15_000), ['a'])
 })
 
+for (const stop of ['drain', 'crash'] as const) {
+  test(`a side with half of the hosts keeps its leader through each ${stop} of its own servers`, async t => {
+    const site = await new Site().add(...'abcde')
+    site.partition([...'abc'], [...'de'])
+    await site.run(20_000)
+    for (const name of 'cb') await site[stop](name)
+    t.deepEqual(await site.watch(20_000), ['a'])
+  })
+}
+
+test('servers that hang, are dropped and are then killed no longer count', async t => {
+  const site = await new Site().add('a', 'b', 'c')
+  for (const name of 'bc') site.pause(name)
+  t.is(await site.leadersAfter(40_000), '')
+  for (const name of 'bc') site.crash(name)
+  t.is(await site.leadersAfter(60_000), 'a')
+})
+
 test('hosts that have started together do not replace each other', async t => {
   const site = await new Site().add('a', 'b', 'c')
   site.vanish('a')

@@ -27,7 +27,8 @@ export type DialOutcome =
   | { readonly kind: 'welcome'; readonly member: Member; readonly incarnation: number }
   /** Somebody responded, but will not have us, or is ourselves. */
   | { readonly kind: 'refused'; readonly self: boolean }
-  | { readonly kind: 'failed' }
+  /** `isRefused`: nobody listens there. */
+  | { readonly kind: 'failed'; readonly isRefused?: boolean }
 
 /** What the table asks its caller to do or to emit. */
 export type MemberEffect =
@@ -85,4 +86,6 @@ export interface RememberedMember {
   readonly sinceMs: number
   /** Whether its port refused connections: the process has ended, and its memory is gone. */
   readonly isRefused: boolean
+  /** Whether its port has refused a later dial. */
+  readonly isVacant?: boolean
 }

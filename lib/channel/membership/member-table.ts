@@ -107,6 +107,11 @@ export class MemberTable {
     return former !== undefined && hasEnded(former)
   }
 
+  /** See `GroupView.isVacant`. */
+  isVacant(id: MemberId): boolean {
+    return this.#remembered.get(id)?.isVacant === true
+  }
+
   /** Whether no datagram of a live member came for `dropTime`: multicast is broken between us, or not in use. */
   datagramsMissing(id: MemberId, nowMs: number): boolean {
     const entry = this.#entries.get(id)
@@ -204,6 +209,7 @@ export class MemberTable {
   dialled(endpoint: Endpoint, outcome: DialOutcome, nowMs: number): boolean {
     const self = outcome.kind === 'refused' && outcome.self
     this.#dials.finished(endpoint, outcome.kind === 'welcome' || self, nowMs)
+    if (outcome.kind === 'failed' && outcome.isRefused) this.#remembered.vacate(endpoint.host, endpoint.port)
     const accepted =
       outcome.kind === 'welcome' && outcome.member.id !== this.#local.id && this.#welcomed(endpoint, outcome, nowMs)
     this.#dial(nowMs)

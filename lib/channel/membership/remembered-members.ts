@@ -46,11 +46,13 @@ export class RememberedMembers {
 
   /** Marks the absent processes at this address as superseded, because another one responds there. */
   supersede(host: string, port: number, except: MemberId): void {
-    for (const [id, former] of this.#members) {
-      if (former.standing !== 'absent' || id === except) continue
-      if (former.member.host === host && former.member.port === port)
-        this.#members.set(id, { ...former, standing: 'superseded' })
-    }
+    for (const former of this.#absentAt(host, port))
+      if (former.member.id !== except) this.#members.set(former.member.id, { ...former, standing: 'superseded' })
+  }
+
+  /** Notes that nobody listens at this address. */
+  vacate(host: string, port: number): void {
+    for (const former of this.#absentAt(host, port)) this.#members.set(former.member.id, { ...former, isVacant: true })
   }
 
   /** Up to `limit` absent members, another few each time. */
@@ -69,6 +71,12 @@ export class RememberedMembers {
     const all = [...this.#members.values()]
     for (const past of [all.filter(hasEnded), all.filter(former => !hasEnded(former))])
       for (const { member } of surplusOf(past, ({ sinceMs }) => nowMs - sinceMs)) this.#members.delete(member.id)
+  }
+
+  #absentAt(host: string, port: number): Iterable<RememberedMember> {
+    return this.#members
+      .values()
+      .filter(({ member, standing }) => standing === 'absent' && member.host === host && member.port === port)
   }
 
   #dropOne(): void {

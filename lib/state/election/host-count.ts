@@ -34,8 +34,9 @@ interface HostCountDeps {
 /**
  * Counts the hosts of the group, including those that may run beyond a network partition. A host is an address with servers.
  *
- * A missing host counts until a new one takes its place. Its time running out, or a successor that started before the loss, ends that
- * only on a side with half of the hosts. Otherwise an isolated member would take itself for the whole group sooner or later.
+ * A missing host counts until it refuses connections, or a new one takes its place. Its time running out, or a successor that started
+ * before the loss, ends that only on a side with half of the hosts.
+ * Otherwise an isolated member would take itself for the whole group sooner or later.
  */
 export class HostCount {
   readonly #deps: HostCountDeps
@@ -78,10 +79,15 @@ export class HostCount {
   }
 
   #remove({ id, name, host }: Server): void {
+    const hadHalf = this.#hasHalf
     this.#present.delete(id)
     this.#successors.delete(id)
     const loss = { id, name, host, atMs: this.#deps.channel.group.clusterTime() }
-    if (!this.#isFurtherLoss(loss)) return
+    if (!this.#isFurtherLoss(loss)) {
+      // The other side cannot know of this stop, so it still takes itself for the smaller one.
+      if (hadHalf && !this.#hasHalf) this.#losses = this.#losses.filter(({ atMs }) => loss.atMs - atMs < SETTLED_MS)
+      return
+    }
     this.#losses.push(loss)
     this.#size = this.#count()
     this.#tell([...this.#present.values()], [loss])
@@ -92,6 +98,10 @@ export class HostCount {
     if (channel.group.hasEnded(loss.id) || isLeaving(loss.id)) return false
     const staying = this.#present.values().filter(({ id }) => !isLeaving(id))
     return ![...staying, ...this.#losses].some(server => isSamePlace(server, loss))
+  }
+
+  get #hasHalf(): boolean {
+    return shareOf([...this.#present.values(), ...this.#losses], id => this.#present.has(id)) >= 0.5
   }
 
   #count(): number {
@@ -127,7 +137,8 @@ export class HostCount {
     if (this.#losses.length === 0) return
     const { channel, forgetAfterMs } = this.#deps
     const nowMs = channel.group.clusterTime()
-    if (shareOf([...this.#present.values(), ...this.#losses], id => this.#present.has(id)) < 0.5) return
+    this.#losses = this.#losses.filter(({ id }) => !channel.group.isVacant(id))
+    if (!this.#hasHalf) return
     this.#losses = this.#losses.filter(loss => {
       const ageMs = nowMs - loss.atMs
       return ageMs < SETTLED_MS || (ageMs < forgetAfterMs && !this.#findSuccessor(loss))

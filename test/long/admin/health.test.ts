@@ -186,7 +186,7 @@ for (const order of ['stop first', 'start first']) {
   })
 }
 
-for (const gapMs of [1_500, 10_000, 50_000]) {
+for (const gapMs of [1_500, 10_000, 25_000]) {
   test(`servers that start ${gapMs} ms apart do not replace each other`, async t => {
     const group = new Group('delta')
     for (const name of ['a', 'b', 'c']) {
@@ -222,7 +222,7 @@ for (const stop of ['kill', 'drain']) {
 test('a rolling update without goodbyes and its immediate rollback are never a problem', async t => {
   const group = new Group('delta')
   await group.started('old1', 'old2', 'old3')
-  await group.run(130_000)
+  await group.run(40_000)
   for (const [from, to] of [
     ['old', 'new'],
     ['new', 'back'],

@@ -85,7 +85,7 @@ test('a name is persisted although the holder has not opened it, and one that no
   hosts.killAll()
   await hosts.started('a1')
   await hosts.sim.run(200_000)
-  t.regex(hosts.warnings.join('|'), /^a1: It has map:codes, which no process .* delete tribeline-tables.map=codes$/)
+  t.regex(hosts.warnings.join('|'), /^a1: It has map:codes, which no process .* such as tribeline-tables.map=codes$/)
   t.deepEqual([...codesOf((await hosts.started('a2'))[0]!)], [['code', 1]])
 })
 

@@ -98,6 +98,8 @@ for (const [version, limit] of [
       '900000/100:ann 3',
       '900000/varying:ann 2',
     ])
+    await new RateLimitStore({ cluster }).resetKey('ann')
+    t.deepEqual([...cluster.counters('rl:').entries()], [])
   })
 }
 

@@ -1,6 +1,5 @@
 import type { Buffer } from 'node:buffer'
-import { startedAtMs } from '../../../../channel/membership/member.js'
-import type { StorageHost, StoredTable } from '../../../../state/sync/table-storage.js'
+import { isEarlierServer, type StorageHost, type StoredTable } from '../../../../state/sync/table-storage.js'
 import { type TableAccess, TableOnDisk, type TableOnDiskDeps } from './table-on-disk.js'
 
 /**
@@ -21,9 +20,7 @@ export class DefaultMap implements StoredTable {
     this.#deps = { ...deps, access: () => this.#checked(deps.access()) }
     this.#host = host
     this.#setAside = setAside
-    const starts = this.#earlierStarts
-    if (starts.length === 0) this.#stored = new TableOnDisk(this.#deps, host)
-    else deps.use.markUnlessUsedSince(Math.max(...starts))
+    if (this.#mayStore) this.#stored = new TableOnDisk(this.#deps, host)
   }
 
   get folder(): string | undefined {
@@ -71,7 +68,7 @@ export class DefaultMap implements StoredTable {
     this.#follow()
     if (this.#stored !== undefined) return this.#stored.flush()
     // The last earlier server has just left, and its lock is changing hands.
-    return this.#earlierStarts.length === 0 && this.#deps.access() === 'pending' ? false : undefined
+    return this.#mayStore && this.#deps.access() === 'pending' ? false : undefined
   }
 
   close(): void {
@@ -80,14 +77,12 @@ export class DefaultMap implements StoredTable {
     this.#stored?.close()
   }
 
-  /** When each server of the earlier release has started. */
-  get #earlierStarts(): number[] {
-    const servers = [...this.#host.peers.members.values()].filter(({ isSessionServer }) => isSessionServer !== true)
-    return servers.flatMap(({ id, isEarlierRelease }) => (isEarlierRelease ? startedAtMs(id) : []))
+  get #mayStore(): boolean {
+    return !this.#host.peers.members.values().some(isEarlierServer)
   }
 
   #follow(): void {
-    const mayStore = this.#earlierStarts.length === 0
+    const mayStore = this.#mayStore
     if (this.#isClosed || mayStore === (this.#stored !== undefined)) return
     const read = (): void => {
       this.#host.read()

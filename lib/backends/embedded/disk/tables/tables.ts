@@ -14,6 +14,7 @@ import { TableUse, USED_EVERY_MS } from './table-use.js'
 
 /** So long after its start, the holder warns of tables that no process has opened. */
 const UNUSED_AFTER_MS = 3 * USED_EVERY_MS
+const NAMED_MAX = 10
 /** A table that is opened late still gives the other hosts this long to open it too. */
 const AWAIT_MIN_MS = 1_000
 /** A disk that needs longer for the last syncs hangs. */
@@ -74,6 +75,11 @@ export class Tables implements TableStorage {
     )
   }
 
+  earlierServerRan(id: MemberId): void {
+    for (const folder of attempt(() => namesIn(this.#deps.fs, this.#root)) ?? [])
+      if (isMap(folder)) this.#useOf(folder).markUnlessUsedSince(startedAtMs(id))
+  }
+
   /**
    * The holder calls it when it has read the database. Unless that was last written together with the tables, keys may have been
    * deleted since, and would come back. `earlierWriter`: see `ScopeHeader`. Throws the errors of the file system.
@@ -87,9 +93,7 @@ export class Tables implements TableStorage {
       fs.makeFolder(this.#root)
       syncFolderNow(fs, root)
     })
-    if (earlierWriter !== undefined)
-      for (const folder of namesIn(fs, this.#root).filter(isMap))
-        this.#useOf(folder).markUnlessUsedSince(startedAtMs(earlierWriter))
+    if (earlierWriter !== undefined) this.earlierServerRan(earlierWriter)
     if (areValid) return
     // The tables that are open here must be stored again.
     this.#deps.watch.count++
@@ -115,11 +119,15 @@ export class Tables implements TableStorage {
 
   #warnOfUnused(): void {
     const { clock, fs, health } = this.#deps
-    for (const folder of namesIn(fs, this.#root)) {
-      if (clock.wall() - (this.#useOf(folder).atMs ?? 0) <= UNUSED_AFTER_MS - USED_EVERY_MS) continue
-      const remedy = `If it is not needed any more, delete ${path.join(TABLES, folder)}`
-      health.warn(`It has ${nameOf(folder)}, which no process of this host stores. ${remedy}`)
-    }
+    const sinceMs = clock.wall() - (UNUSED_AFTER_MS - USED_EVERY_MS)
+    const unused = namesIn(fs, this.#root).filter(folder => (this.#useOf(folder).atMs ?? 0) < sinceMs)
+    const [first] = unused
+    if (first === undefined) return
+    // An application can have a map for each room or day.
+    const more = unused.length > NAMED_MAX ? ` and ${unused.length - NAMED_MAX} more` : ''
+    const names = unused.slice(0, NAMED_MAX).map(nameOf).join(', ') + more
+    const remedy = `Delete the subfolders that are not needed any more, such as ${path.join(TABLES, first)}`
+    health.warn(`It has ${names}, which no process of this host stores. ${remedy}`)
   }
 }
 
