@@ -1,4 +1,5 @@
 import type { Channel } from '../../channel/channel.js'
+import type { GroupView } from '../../channel/group-view.js'
 import { type Member, type MemberId, startedAtMs } from '../../channel/membership/member.js'
 import type { RpcChannel } from '../../channel/rpc/rpc-channel.js'
 
@@ -24,7 +25,7 @@ interface Losses {
 }
 
 interface HostCountDeps {
-  readonly channel: Pick<Channel, 'group' | 'hosts' | 'rpc'>
+  readonly channel: Pick<Channel, 'hosts' | 'rpc'> & { readonly group: GroupView }
   /** See `membership.forgetMemberAfterMs`. */
   readonly forgetAfterMs: number
   /** Whether another member drains or has left. */
