@@ -59,7 +59,7 @@ test('persist: codes and blocks survive a kill in the same turn, and are set asi
   )
   const folder = path.join(persist, 'tribeline-tables', 'map=codes')
   const modes = ['..', '', ...readdirSync(folder)].map(name => statSync(path.join(folder, name)).mode & 0o777)
-  t.deepEqual(modes, [0o700, 0o700, 0o600])
+  t.deepEqual(modes, [0o700, 0o700, 0o600, 0o600])
   t.is(await printed(TODAY, `${opened} await codes.deleteAcked('a'); crash()`), 'a,b 9')
   t.is(await printed(TODAY, `${opened} await cluster.leave()`), 'b 9')
   await printed(old, `${server}; await cluster.leave()`)
