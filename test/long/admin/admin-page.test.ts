@@ -659,7 +659,7 @@ inBrowser('an expired login is named as such, however the application refuses', 
     else await page.route('**/api/**', route => route.fulfill(response))
     await verdict.getByText('If your login has expired, reload').waitFor()
     // The alert of the previous round stands until this request begins.
-    await Promise.all([page.waitForResponse('**/api/end-session'), confirm(page, /^End session/, 'End session')])
+    await Promise.all([page.waitForRequest('**/api/end-session'), confirm(page, /^End session/, 'End session')])
     await page.getByRole('alert').getByText('If your login has expired, reload').waitFor()
     may.push('read', 'act')
     await page.unrouteAll()
