@@ -57,6 +57,6 @@ export interface WithTables {
 }
 
 /** Whether a member may open a map without storing it, although it has a folder. */
-export function isEarlierServer({ isEarlierRelease, isGuest, isSessionServer }: Member): boolean {
-  return isEarlierRelease === true && isGuest !== true && isSessionServer !== true
+export function isEarlierServer(member: Member): boolean {
+  return member.isEarlierRelease === true && member.isGuest !== true && member.isSessionServer !== true
 }
