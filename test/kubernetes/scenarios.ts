@@ -169,8 +169,12 @@ export const SCENARIOS: readonly Scenario[] = [
     onlyFor: 'statefulset',
     async run(shop) {
       await shop.scale(2)
+      // The earlier drains may have left both pods on one node.
+      await shop.kubectl('delete pod shop-1')
+      await shop.settled()
       // The only other node of the zone has a pod already, and the node outside of it has none.
       const [drained, other] = shop.nodes.pods.map(({ object }) => object.spec.nodeName)
+      assert.notEqual(drained, other)
       const zone = 'topology.kubernetes.io/zone'
       await shop.kubectl(`label nodes --all ${zone}=far`)
       await shop.kubectl(`label nodes ${drained} ${other} --overwrite ${zone}=near`)
