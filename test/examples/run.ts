@@ -266,8 +266,6 @@ async function runGenerated(app: string): Promise<void> {
     assert.equal(await browser.ask(`${first}/login`, { method: 'POST', body }), 'hello ann')
     kill(children[0])
     assert.equal(await browser.ask(second), 'ann is logged in')
-    // While a server is missing, the command reports the logout as unconfirmed.
-    await serve()
     const { child, said } = start(join(root, 'dist/esm/cli.js'), ['logout', 'ann', '--group', 'shop'])
     children.push(child)
     await said(/ann is logged out of 1 session/)

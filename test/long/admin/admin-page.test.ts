@@ -600,8 +600,11 @@ inBrowser('a slow or failed search leaves nothing of the previous user', async (
 })
 
 inBrowser('a logout says if it has ended nothing, or is not confirmed', async (t, browser) => {
+  const folder = mkdtempSync(path.join(tmpdir(), 'tribeline-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const join = loopbackGroup(t)
-  const [a, b] = await Promise.all([join('a'), join('b')])
+  // A server that has ended counts only if it may have a disk.
+  const [a, b] = await Promise.all([join('a', { persist: folder }), join('b')])
   await a.users.login(a.sessions.create(), 'ann')
   const { page } = await open(t, browser, a)
   await goTo(page, 'Sessions')
