@@ -1,11 +1,13 @@
-import { hashOf, sameHash, xor } from '../../base/collections/hash64.js'
+import { sameHash, xor, ZERO_HASH } from '../../base/collections/hash64.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Merger } from '../copy/merger.js'
 import type { Expiry } from '../invalidation/expiry.js'
 import { debug } from '../model/debug.js'
 import type { RecordKey } from '../model/record-key.js'
 import { type Digest, SeenSet } from '../model/seen-set.js'
-import { LoadedBlocks, RecordBlock } from '../records/record-block.js'
+import { LargeValues } from '../records/large-values.js'
+import { PackedRecord } from '../records/packed-record.js'
+import { RecordBlock } from '../records/record-block.js'
 import type { TableImage } from '../records/table-image.js'
 import { checkImage, LAYOUT, type Obstacle } from './image-format.js'
 import { ImageReader } from './image-reader.js'
@@ -69,7 +71,7 @@ export class CopyImage {
     return bytes <= (this.tables?.bytesMax ?? 0)
   }
 
-  /** The image is only valid if all records are packed. Without `memory`, it shows how much of that is needed. */
+  /** Without `memory`, the image only shows how much of that is needed. */
   save(memory?: ArrayBuffer): ImageWriter {
     const image = new ImageWriter(memory)
     this.#pass(image)
@@ -102,14 +104,17 @@ export class CopyImage {
   }
 
   /** Merges the records of an incomplete image one by one. `digest` is the donor's, so that they leave room in the seen-set. */
-  salvage({ arenas: [arena] }: ImageReader, shiftMs: number, digest: Digest): void {
-    const { idleClock, records, env } = this.#copy
+  salvage(image: ImageReader, shiftMs: number, digest: Digest): void {
+    const { idleClock, env } = this.#copy
+    const [arena] = image.arenas
+    const large = new LargeValues()
+    large.all = image.large()
     this.#copy.donorSeen = SeenSet.from(digest)
     try {
       for (let slot = 0; arena !== undefined && slot < arena.slots; slot++) {
         if (!arena.has(slot)) continue
-        this.#merger.mergePacked(new RecordBlock(arena, slot).outgoing(idleClock.now() - shiftMs))
-        records.pack()
+        const { bytes, ageMs, hash } = new RecordBlock({ arena, large }, slot).outgoing(idleClock.now() - shiftMs)
+        this.#merger.mergePacked(new PackedRecord(bytes, ageMs, hash))
       }
     } catch (error) {
       debug('%s discards the rest of an image: %O', env.name, error)
@@ -136,17 +141,17 @@ export class CopyImage {
 
   /** If the image is discarded later, its entries stay in the timer wheel, which skips outdated ones. */
   #adoptBlocks(shiftMs: number): void {
-    const { records, limits, idleClock, expired, buckets } = this.#copy
-    const blocks = new LoadedBlocks(limits.records.arena)
+    const { records, idleClock, expired, buckets } = this.#copy
     const now = idleClock.now()
+    let total = ZERO_HASH
     for (let row = 0; row < records.rows; row++) {
-      const slot = records.slotAt(row)
-      if (slot === undefined) continue
-      checkImage(blocks.adopt(slot, shiftMs, now))
-      this.#expiry.fileLoaded(row, blocks, shiftMs, now)
+      const record = records.viewAt(row)
+      if (record === undefined) continue
+      checkImage(record.adopt(shiftMs, now))
+      total = xor(total, record.hash)
+      this.#expiry.fileLoaded(row, record, shiftMs, now)
     }
-    let total = hashOf(blocks.hashes[0]!, blocks.hashes[1]!)
-    for (const [key] of expired.entries()) total = xor(total, records.hash(key)!)
+    for (const [key] of expired.entries()) total = xor(total, records.recordView(key)!.hash)
     checkImage(sameHash(total, buckets.total))
   }
 

@@ -1,13 +1,13 @@
 import { ProtocolError } from '../../base/errors.js'
 
 /** Increase it when a table changes what it saves. Releases never exchange images, so it only tells apart the builds between them. */
-export const LAYOUT = 5
+export const LAYOUT = 6
 
 /**
  * An image is a stream of frames. The first byte of each names its section. The blocks of each arena are a section of their own,
- * from `arenas` on. The first arena has the records.
+ * from `arenas` on. The first arena has the records. Each of their large values is a frame, and an empty one is a free number.
  */
-export const Section = { known: 0, start: 1, values: 2, array: 3, end: 4, arenas: 5 } as const
+export const Section = { known: 0, start: 1, values: 2, array: 3, end: 4, large: 5, arenas: 6 } as const
 
 /**
  * Adds a frame to the checksum of an image. No member parses all records, so only the checksum shows damage to them. It is a weighted sum,

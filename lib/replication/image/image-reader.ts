@@ -16,6 +16,7 @@ export class ImageReader implements TableImage {
   /** See `ImageWriter.slots`. It bounds the memory that a damaged block can take. */
   slots = 0
   readonly #values: unknown[] = []
+  readonly #large: (Uint8Array | undefined)[] = []
   readonly #arrays: ArrayBuffer[] = []
   readonly #taken = { values: 0, arrays: 0, arenas: 0 }
   readonly #sampleChecks: ((key: RecordKey) => boolean)[] = []
@@ -25,6 +26,7 @@ export class ImageReader implements TableImage {
   add(section: number, bytes: Buffer): void {
     if (section === Section.values) this.#values.push(...JSON.parse(bytes.toString()))
     else if (section === Section.array) this.#arrays.push(new Uint8Array(bytes).buffer)
+    else if (section === Section.large) this.#large.push(bytes.length === 0 ? undefined : new Uint8Array(bytes))
     else checkImage(this.#arenaAt(section - Section.arenas).append(bytes, Math.min(this.slots, SLOTS_MAX)))
   }
 
@@ -54,6 +56,10 @@ export class ImageReader implements TableImage {
 
   arena(): RecordArena {
     return this.#arenaAt(this.#taken.arenas++)
+  }
+
+  large(): readonly (Uint8Array | undefined)[] {
+    return this.#large
   }
 
   check(isRight: () => boolean): void {

@@ -25,6 +25,7 @@ export class ImageWriter implements TableImage {
   readonly #values: (string | number)[] = []
   readonly #arrays: NumberArray[] = []
   readonly #arenas: Iterable<Buffer>[] = []
+  #large: (Uint8Array | undefined)[] = []
 
   constructor(memory: ArrayBuffer = new ArrayBuffer(0)) {
     this.#memory = memory
@@ -54,6 +55,11 @@ export class ImageWriter implements TableImage {
     return arena
   }
 
+  large(values: readonly (Uint8Array | undefined)[]): readonly (Uint8Array | undefined)[] {
+    this.#large = [...values]
+    return values
+  }
+
   check(): void {}
 
   checkSample(): void {}
@@ -62,6 +68,10 @@ export class ImageWriter implements TableImage {
 
   /** The records come first, because they are of use even if the rest never arrives. */
   *frames(): Iterable<ImageFrame> {
+    for (const [number, value = new Uint8Array(0)] of this.#large.entries()) {
+      this.#large[number] = undefined
+      yield [Section.large, Buffer.from(value.buffer, value.byteOffset, value.length)]
+    }
     for (const [index, runs] of this.#arenas.entries()) for (const run of runs) yield [Section.arenas + index, run]
     for (const { buffer, byteOffset, byteLength } of this.#arrays)
       yield [Section.array, Buffer.from(buffer, byteOffset, byteLength)]

@@ -77,7 +77,6 @@ export class JournaledDeltas {
       if (error instanceof SessionUnavailableError) return false
       throw error
     } finally {
-      copy.records.pack()
     }
   }
 }

@@ -7,12 +7,12 @@ import { ProtocolError } from '../../../../lib/base/errors.js'
 import type { AttributeState, RecordSnapshot } from '../../../../lib/replication/model/delta.js'
 import { creationDot, keyText } from '../../../../lib/replication/model/record-key.js'
 import { compareAccess, dotText, NEVER } from '../../../../lib/replication/model/stamp.js'
-import { bucketOf } from '../../../../lib/replication/records/bucket-index.js'
 import { PackedRecord } from '../../../../lib/replication/records/packed-record.js'
-import { ReplicaRecord } from '../../../../lib/replication/records/record.js'
-import { LooseRecord, packRecord } from '../../../../lib/replication/records/record-packer.js'
-import { packedValue } from '../../../../lib/replication/records/record-reader.js'
+import type { RecordBlock } from '../../../../lib/replication/records/record-block.js'
+import { packSnapshot } from '../../../../lib/replication/records/record-merge.js'
+import { RecordTable } from '../../../../lib/replication/records/record-table.js'
 import { equal } from '../../../helpers/equal.js'
+import { recordOf } from '../../../helpers/one-record.js'
 
 const A = '00112233445566778899aabbccddeeff'
 const B = 'ffeeddccbbaa99887766554433221100'
@@ -39,10 +39,8 @@ const snapshot = fc.record({
   limit: fc.oneof({ weight: 4, arbitrary: fc.constant(NEVER) }, fc.record({ ...time, origin: id })),
 })
 
-function recordOf(from: RecordSnapshot): ReplicaRecord {
-  const record = new ReplicaRecord(from.key, bucketOf(from.key), 0)
-  record.join(from, 0)
-  return record
+function packRecord(record: RecordBlock): Buffer {
+  return packSnapshot({ ...record.snapshot(0), ageMs: 0 })
 }
 
 const EMPTY: RecordSnapshot = {
@@ -81,14 +79,11 @@ test('any record is packed as protobufjs would write it, and its summary is corr
       const record = recordOf(from)
       const bytes = packRecord(record)
       // protobufjs leaves out an empty name, and the packer writes it.
-      if (record.attributes.get('') === undefined) equal(t, bytes, byProtobuf(record.snapshot(0)))
+      if (record.stamp('') === undefined) equal(t, bytes, byProtobuf(record.snapshot(0)))
       const packed = new PackedRecord(bytes, 7)
-      equal(t, packRecord(recordOf(packed.snapshot())), bytes)
+      equal(t, packSnapshot({ ...packed.snapshot(), ageMs: 0 }), bytes)
       t.is(packed.snapshot().ageMs, 7)
       t.is(packed.key, from.key)
-      for (const name of record.attributes.keys())
-        equal(t, packedValue(bytes, 0, bytes.length, name), plain(record.value(name)))
-      t.is(packedValue(bytes, 0, bytes.length, 'nothing of that name'), undefined)
       const { summary } = packed
       t.is(summary === undefined, record.limit !== NEVER)
       if (summary === undefined) return
@@ -96,14 +91,11 @@ test('any record is packed as protobufjs would write it, and its summary is corr
       const among = Buffer.concat([Buffer.from('before'), bytes, Buffer.from('after')])
       const same = new PackedRecord(among, 7, record.hash, 6, 6 + bytes.length)
       equal(t, same.snapshot(), packed.snapshot())
-      const moved = (at: number): number => (at <= 0 ? at : at + 6)
-      equal(t, same.summary, { ...summary, places: summary.places.map(moved) })
+      equal(t, same.summary, { ...summary, accessAt: summary.accessAt + 6 })
       t.is(`${summary.origin}#${summary.seq}`, from.key)
       equal(t, summary.context, record.context)
-      equal(t, summary.names, [...record.live().keys()])
-      for (const [name, bytes] of record.live()) equal(t, plain(packed.value(name)), plain(bytes))
-      t.is(packed.value('nothing of that name'), undefined)
-      const stamps = [record.access, ...record.attributes.cells.map(it => it.stamp)]
+      equal(t, summary.names, [...record.attributes().keys()])
+      const stamps = [record.access, ...record.snapshot(0).attributes.map(([, { stamp }]) => stamp)]
       const latest = stamps.reduce((a, b) => (compareAccess(a, b) < 0 ? b : a))
       equal(t, [summary.wallMs, summary.counter], [latest.wallMs, latest.counter])
     }),
@@ -143,7 +135,7 @@ test('a name is not confused with a name of the previous record whose characters
   const stamp = { wallMs: 1, counter: 0, origin: A, seq: 1 }
   for (const name of names) {
     const bytes = packRecord(recordOf({ ...EMPTY, attributes: [[name, { stamp, value: Buffer.from('value') }]] }))
-    equal(t, new PackedRecord(bytes, 0).summary?.all, [name])
+    equal(t, new PackedRecord(bytes, 0).summary?.names, [name])
   }
 })
 
@@ -153,6 +145,7 @@ test('if a packed record is cut off or changed and still has a summary, it can b
     { stamp: { wallMs: 300, counter: 1, origin: index === 0 ? A : B, seq: 9 }, value: Buffer.from('value') },
   ])
   const access = { wallMs: 500, counter: 2, origin: B }
+  const table = new RecordTable()
   const whole = byProtobuf({ key: `${A}#1`, attributes, context: [[B, 9]], access, ageMs: 0, limit: NEVER })
   for (let i = 0; i < whole.length; i++) {
     tryOut(whole.subarray(0, i))
@@ -172,17 +165,15 @@ test('if a packed record is cut off or changed and still has a summary, it can b
       if (!(error instanceof ProtocolError)) throw error
       return
     }
-    const record = recordOf(packed.snapshot())
-    equal(t, packed.summary.hash, record.hash)
-    t.is(packed.summary.key, record.key)
+    const snapshot = packed.snapshot()
+    equal(t, packed.summary.hash, recordOf(snapshot).hash)
+    // The cursor of a block checks nothing, so it must find the same as the reader.
+    table.clear()
+    equal(t, packRecord(table.add(packed, 0)), packSnapshot(snapshot))
   }
 })
 
-function plain(bytes: Uint8Array | undefined): Uint8Array | undefined {
-  return bytes === undefined ? undefined : new Uint8Array(bytes)
-}
-
-test('a record that is packed while it is sent has the same bytes, and its large values are not copied', async t => {
+test('a record is sent whole, and its large values are not copied', async t => {
   await fc.assert(
     fc.property(snapshot, fc.array(fc.integer({ min: 8_000, max: 9_000 }), { maxLength: 3 }), (from, sizes) => {
       const large = sizes.map((size, index): RecordSnapshot['attributes'][number] => [
@@ -190,8 +181,9 @@ test('a record that is packed while it is sent has the same bytes, and its large
         { stamp: { wallMs: 1, counter: 0, origin: 'a'.repeat(32), seq: 1 }, value: new Uint8Array(size).fill(index) },
       ])
       const record = recordOf({ ...from, attributes: [...from.attributes, ...large] })
-      const bytes = packRecord(record)
-      const loose = new LooseRecord(record, 7, record.hash)
+      const loose = record.outgoing(0)
+      const { bytes } = loose
+      equal(t, packSnapshot({ ...loose.snapshot(), ageMs: 0 }), packRecord(record))
       const room = Buffer.alloc(loose.length - loose.apartBytes)
       const pieces: Uint8Array[] = []
       let written = 0
@@ -202,7 +194,7 @@ test('a record that is packed while it is sent has the same bytes, and its large
       t.is(end, room.length)
       t.is(loose.length, bytes.length)
       equal(t, Buffer.concat([...pieces, room.subarray(written)]), bytes)
-      const apart = [...record.attributes].map(([, { value }]) => value).filter(value => value && value.length >= 8_192)
+      const apart = [...record.attributes().values()].filter(value => value.length >= 8_192)
       equal(
         t,
         pieces.filter((_, index) => index % 2 === 1),

@@ -1,0 +1,73 @@
+import { memoryOf, offsetOf } from '../../channel/wire/view.js'
+import { AttributeCursor } from './attribute-cursor.js'
+import type { LargeValues } from './large-values.js'
+
+/** After so many searches a map is made, so that reading all attributes of a record does not take quadratic time. */
+const SEARCHES_MAX = 48
+
+/** The attributes of a record that had a value at one moment. Most requests need only a few, so they are searched in its bytes. */
+export class RecordAttributes implements ReadonlyMap<string, Uint8Array> {
+  readonly #cursor: AttributeCursor
+  readonly #memory: ArrayBufferLike
+  readonly #offset: number
+  #searches = 0
+  #map: ReadonlyMap<string, Uint8Array> | undefined
+
+  /** `record` must not change any more. `large` is needed if it has large values, whose numbers hold only at this moment. */
+  constructor(record: Uint8Array, large?: LargeValues) {
+    this.#cursor = new AttributeCursor(record, 0, record.length)
+    this.#memory = memoryOf(record)
+    this.#offset = offsetOf(record)
+    if (large !== undefined) this.#map = this.#readAll(large)
+  }
+
+  get size(): number {
+    return this.#all.size
+  }
+
+  get(name: string): Uint8Array | undefined {
+    if (this.#map !== undefined || ++this.#searches > SEARCHES_MAX) return this.#all.get(name)
+    return this.#cursor.seek(name) && this.#cursor.findValue() ? this.#value() : undefined
+  }
+
+  has(name: string): boolean {
+    return this.get(name) !== undefined
+  }
+
+  keys(): MapIterator<string> {
+    return this.#all.keys()
+  }
+
+  values(): MapIterator<Uint8Array> {
+    return this.#all.values()
+  }
+
+  entries(): MapIterator<[string, Uint8Array]> {
+    return this.#all.entries()
+  }
+
+  [Symbol.iterator](): MapIterator<[string, Uint8Array]> {
+    return this.#all.entries()
+  }
+
+  forEach(visit: (value: Uint8Array, name: string, map: ReadonlyMap<string, Uint8Array>) => void): void {
+    this.#all.forEach(visit)
+  }
+
+  get #all(): ReadonlyMap<string, Uint8Array> {
+    return (this.#map ??= this.#readAll(undefined))
+  }
+
+  #readAll(large: LargeValues | undefined): ReadonlyMap<string, Uint8Array> {
+    const map = new Map<string, Uint8Array>()
+    const cursor = this.#cursor.rewind()
+    while (cursor.next())
+      if (cursor.findValue()) map.set(cursor.name, cursor.large === -1 ? this.#value() : large!.get(cursor.large))
+    return map
+  }
+
+  #value(): Uint8Array {
+    const { valueAt, end } = this.#cursor
+    return new Uint8Array(this.#memory, this.#offset + valueAt, end - valueAt)
+  }
+}
