@@ -10,7 +10,7 @@ export interface SessionLimitOptions {
   readonly maxActiveSessions?: number
   /**
    * How many bytes of memory they may use. The process needs about twice as much for them. 0: no limit. Default: `auto`, a third
-   * of the memory that the container or the host has above 128 MiB. With `auto` they also use half of the heap at most.
+   * of the memory that the container or the host has above 128 MiB.
    */
   readonly maxMemoryBytes?: number | 'auto'
   /**
