@@ -10,7 +10,7 @@ import tls from 'node:tls'
 import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { readInto, readSecuredInto } from '../../lib/base/runtime/node-stream.js'
-import { nodeResponseOf } from '../../lib/web/http/requests/exchanges/node-hooks.js'
+import { nodeResponseOf } from '../../lib/web/http/requests/carriers/node-hooks.js'
 import { replaceResponse } from '../../lib/web/http/requests/respond/held-response.js'
 import { libraryCopy } from '../helpers/library-copy.js'
 

@@ -1,4 +1,4 @@
-// A request that changes nothing skips its commit and the planning of its cookies. These tests compare that shortcut with the plain way.
+// A request that changes nothing skips its commit and the planning of its cookies. These tests compare that with doing both.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { createServer, type Server } from 'node:http'
 import { promisify } from 'node:util'
@@ -7,10 +7,12 @@ import express, { type Request, type RequestHandler } from 'express'
 import * as fc from 'fast-check'
 import sinon from 'sinon'
 import { type Cluster, createCluster } from '../../../lib/index.js'
+import { DeltaManager } from '../../../lib/sessions/session/delta-manager.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import dropIn from '../../../lib/web/http/express-session.js'
 import { clusterSession, SessionHttpStats, sessionOf } from '../../../lib/web/http/index.js'
 import { SessionExchange } from '../../../lib/web/http/requests/session-exchange.js'
+import { SessionGate } from '../../../lib/web/http/requests/session-gate.js'
 import { BROWSER } from '../../helpers/http-client.js'
 import { sampleOf, seeds } from '../../helpers/seed.js'
 import { type RawResponse, send } from '../../simulation/http/memory-http.js'
@@ -217,28 +219,36 @@ async function observed(api: Api, setUp: SetUp, all: readonly Step[]): Promise<u
 }
 
 for (const api of sampleOf(['middleware', 'drop-in'] as const)) {
-  test.serial(`the shortcut changes no response, cookie, stored session, expiry, event or trace: ${api}`, async t => {
-    const shortcut = sinon.stub(SessionExchange.prototype as unknown as { endIfUnchanged(): unknown }, 'endIfUnchanged')
-    // A real timer calls it, so it would touch sessions at random moments of the simulation.
-    const keepAlive = sinon.stub(SessionExchange.prototype, 'keepAlive').returns(false)
-    t.teardown(() => {
-      for (const stub of [shortcut, keepAlive]) stub.restore()
-    })
-    let taken = 0
-    const isSame = async (setUp: SetUp, all: Step[]): Promise<void> => {
-      shortcut.returns(undefined)
-      const plain = await observed(api, setUp, all)
-      shortcut.reset()
-      shortcut.callThrough()
-      t.deepEqual(await observed(api, setUp, all), plain)
-      taken += shortcut.returnValues.filter(Boolean).length
-    }
-    const stepLists = fc.array(steps, { minLength: 40, maxLength: 60 })
-    await fc.assert(fc.property(setUps, stepLists, isSame), {
-      examples: [[USUAL, [{ incident: 'round robin' }, ...(await fc.sample(steps, { numRuns: 100 }))]]],
-      numRuns: 1 + seeds(8).length,
-      endOnFailure: true,
-    })
-    t.true(taken > 0)
-  })
+  test.serial(
+    `skipping the commit and the plan changes no response, cookie, stored session, expiry, event or trace: ${api}`,
+    async t => {
+      const skips = [
+        sinon.stub(DeltaManager.prototype, 'maySkipCommit'),
+        sinon.stub(SessionGate.prototype, 'keepsCookies'),
+      ]
+      // A real timer calls it, so it would touch sessions at random moments of the simulation.
+      const keepAlive = sinon.stub(SessionExchange.prototype, 'keepAlive').returns(false)
+      t.teardown(() => {
+        for (const stub of [...skips, keepAlive]) stub.restore()
+      })
+      const taken = new Set<unknown>()
+      const isSame = async (setUp: SetUp, all: Step[]): Promise<void> => {
+        for (const skip of skips) skip.returns(false)
+        const plain = await observed(api, setUp, all)
+        for (const skip of skips) {
+          skip.reset()
+          skip.callThrough()
+        }
+        t.deepEqual(await observed(api, setUp, all), plain)
+        for (const skip of skips) if (skip.returned(true)) taken.add(skip)
+      }
+      const stepLists = fc.array(steps, { minLength: 40, maxLength: 60 })
+      await fc.assert(fc.property(setUps, stepLists, isSame), {
+        examples: [[USUAL, [{ incident: 'round robin' }, ...(await fc.sample(steps, { numRuns: 100 }))]]],
+        numRuns: 1 + seeds(8).length,
+        endOnFailure: true,
+      })
+      t.is(taken.size, skips.length)
+    },
+  )
 }

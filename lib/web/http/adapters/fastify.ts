@@ -1,33 +1,19 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { callAfterInput } from '../requests/after-wait.js'
-import { NodeExchange } from '../requests/exchanges/node-exchange.js'
-import { assignSession, attach, exchangeOf } from '../requests/exchanges/node-hooks.js'
-import { carryOut } from '../requests/exchanges/node-request.js'
+import { NodeCarrier } from '../requests/carriers/node-carrier.js'
+import { assignSession, methodsOf } from '../requests/carriers/node-hooks.js'
+import { isSecureRequest } from '../requests/carriers/node-request.js'
 import { holdReply } from '../requests/respond/held-reply.js'
 import { describesResult, type OwnResponse } from '../requests/respond/refusal.js'
-import { gateOf, type SessionGate } from '../requests/session-gate.js'
+import { gateOf } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
 import type { RequestSession } from '../requests/use/request-session.js'
 import { forWholeApplication, ownOptions } from './fastify-plugin.js'
 
-/** Uses Fastify's own `trustProxy` to decide whether a connection is secure. */
-class FastifyExchange extends NodeExchange {
-  readonly #request: FastifyRequest
-
-  constructor(gate: SessionGate<IncomingMessage>, request: FastifyRequest, reply: FastifyReply) {
-    super(gate, request.raw, reply.raw)
-    this.#request = request
-  }
-
-  override get isSecure(): boolean {
-    return this.#request.protocol === 'https' || super.isSecure
-  }
-}
-
 /** `request.session` with its type. Undefined if the option `filter` or the cookie's path excludes the request. */
 export function sessionOf(request: FastifyRequest): RequestSession | undefined {
-  return exchangeOf(request.raw)?.facade
+  return methodsOf(request.raw)?.facade
 }
 
 /**
@@ -61,7 +47,7 @@ export async function fastifySession(app: FastifyInstance, options: ClusterSessi
       return sessionOf(this)
     },
     setter(this: FastifyRequest, value: unknown) {
-      assignSession(exchangeOf(this.raw), value, 'request.session')
+      assignSession(methodsOf(this.raw), value, 'request.session')
     },
   })
 
@@ -75,19 +61,21 @@ export async function fastifySession(app: FastifyInstance, options: ClusterSessi
     const gate = start.now
     if (gate === undefined) return start.delay(reply.raw, () => handleSession.call(this, request, reply, next))
     const { raw } = request
-    if (exchangeOf(raw) !== undefined) return next()
-    const exchange = new FastifyExchange(gate, request, reply)
-    carryOut(exchange.admit(), reply.raw, next, () => {
-      attach(exchange, raw, reply.raw)
+    if (methodsOf(raw) !== undefined) return next()
+    // Fastify's own `trustProxy` also decides whether a connection is secure.
+    const isSecure = (): boolean => request.protocol === 'https' || isSecureRequest(raw)
+    const carrier = new NodeCarrier(gate, reply.raw, raw, undefined, isSecure)
+    carrier.admit(next, () => {
+      carrier.attach()
       next()
     })
   })
 
   app.addHook('onSend', (request, reply, payload, next) => {
-    const exchange = exchangeOf(request.raw)
+    const exchange = methodsOf(request.raw)?.exchange
     if (exchange === undefined) return next(null, payload)
     const send = (cookies: readonly string[]): void => {
-      if (!isStream(payload)) exchange.close()
+      if (!isStream(payload)) exchange.isClosed = true
       for (const cookie of cookies) reply.header('set-cookie', cookie)
       const refusal = exchange.refusal(reply.statusCode)
       if (refusal === undefined) return next(null, payload)

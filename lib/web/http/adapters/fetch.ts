@@ -1,7 +1,7 @@
 import { derive } from '../../../base/collections/lazy.js'
 import { isTemporary } from '../../../sessions/session/temporary.js'
 import { startFailed } from '../requests/admit/after-start.js'
-import { exchangesOf, FetchExchange, responseOf } from '../requests/exchanges/fetch-exchange.js'
+import { carriersOf, FetchCarrier, responseOf } from '../requests/carriers/fetch-carrier.js'
 import { refusalOf, UNAVAILABLE } from '../requests/respond/refusal.js'
 import { gateOf, SessionGate } from '../requests/session-gate.js'
 import type { SessionHost } from '../requests/session-host.js'
@@ -46,23 +46,23 @@ export function fetchSession(options: FetchSessionOptions): WithSession {
     const gate = await getGate().catch(unlessTemporary)
     if (gate === undefined) return responseOf(UNAVAILABLE)
     // All calls for one request share its session.
-    const [own, known] = [new FetchExchange(gate, request, request), exchangesOf(request)]
-    const exchange = known.find(one => one.standsFor(own)) ?? own
-    if (exchange === own) known.push(own)
-    if (exchange.isRunning) {
-      const response = await runWork(exchange, handler)
+    const [own, known] = [new FetchCarrier(gate, request, request), carriersOf(request)]
+    const carrier = known.find(one => one.standsFor(own)) ?? own
+    if (carrier === own) known.push(own)
+    if (carrier.isRunning) {
+      const response = await runWork(carrier, handler)
       // If the other call has ended, this one was beside it and not inside it.
-      return exchange.isRunning ? response : await exchange.complete(response)
+      return carrier.isRunning ? response : await carrier.complete(response)
     }
-    const run = async (admitted: FetchExchange | undefined): Promise<Response> => {
-      exchange.isRunning = admitted !== undefined
+    const run = async (admitted: FetchCarrier | undefined): Promise<Response> => {
+      carrier.isRunning = admitted !== undefined
       try {
         return await runWork(admitted, handler)
       } finally {
-        exchange.isRunning = false
+        carrier.isRunning = false
       }
     }
-    return await respond(exchange, run, cookies => reportLost(gate, request, cookies))
+    return await respond(carrier, run, cookies => reportLost(gate, request, cookies))
   }
 }
 
@@ -103,41 +103,41 @@ export function checkArguments(request: Request, handler: unknown): void {
 }
 
 /** Calls the application's function with the session. */
-export function runWork<T>(exchange: FetchExchange | undefined, work: SessionWork<T>): T | Promise<T> {
+export function runWork<T>(carrier: FetchCarrier | undefined, work: SessionWork<T>): T | Promise<T> {
   const context = {
     get session() {
-      return exchange?.facade as RequestSession
+      return carrier?.methods.facade as RequestSession
     },
   }
   return work(context.session, context)
 }
 
 /**
- * Serves one request. `run` gets no exchange if the request has no session. `onThrow` gets the cookies if `run` throws something
+ * Serves one request. `run` gets no carrier if the request has no session. `onThrow` gets the cookies if `run` throws something
  * that cannot carry them.
  */
 export async function respond(
-  exchange: FetchExchange,
-  run: (admitted: FetchExchange | undefined) => Response | Promise<Response>,
+  carrier: FetchCarrier,
+  run: (admitted: FetchCarrier | undefined) => Response | Promise<Response>,
   onThrow: (cookies: readonly string[], error: unknown) => void,
 ): Promise<Response> {
-  const admission = await exchange.enter()
+  const admission = await carrier.enter()
   if (admission.kind === 'skip') return await run(undefined)
   if (admission.kind !== 'proceed') return responseOf(admission)
   let response: Response
   try {
-    response = await run(exchange)
+    response = await run(carrier)
     if (!isResponse(response)) throw new TypeError('The handler of withSession must return a Response')
   } catch (error) {
-    if (isResponse(error)) throw await exchange.complete(error)
-    const cookies = await exchange.finish()
+    if (isResponse(error)) throw await carrier.complete(error)
+    const cookies = await carrier.finish()
     // Frameworks also throw to redirect, and a redirect must not hide a dropped change.
-    const refusal = exchange.refusal(200) ?? (isTemporary(error) ? refusalOf(error) : undefined)
-    if (refusal !== undefined) return exchange.withCookies(responseOf(refusal), cookies)
+    const refusal = carrier.exchange.refusal(200) ?? (isTemporary(error) ? refusalOf(error) : undefined)
+    if (refusal !== undefined) return carrier.withCookies(responseOf(refusal), cookies)
     onThrow(cookies, error)
     throw error
   }
-  return await exchange.complete(response)
+  return await carrier.complete(response)
 }
 
 /** Some servers replace the global class, so `instanceof` would miss the result of `fetch`. */

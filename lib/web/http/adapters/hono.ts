@@ -3,7 +3,7 @@ import type { Context, MiddlewareHandler } from 'hono'
 import { InvalidOptionError } from '../../../base/errors.js'
 import { checkNames } from '../../../base/options.js'
 import type { PrivateCookies } from '../cookies/shared-caches.js'
-import { type AnyExchange, exchangesOf, FetchExchange } from '../requests/exchanges/fetch-exchange.js'
+import { type AnyCarrier, carriersOf, FetchCarrier } from '../requests/carriers/fetch-carrier.js'
 import { UNAVAILABLE } from '../requests/respond/refusal.js'
 import { gateOf, type SessionGate } from '../requests/session-gate.js'
 import { SESSION_OPTION_NAMES, type SessionOptions } from '../requests/session-options.js'
@@ -21,18 +21,18 @@ export interface HonoSession<Name extends string = 'session'> {
   Variables: Record<Name, RequestSession>
 }
 
-const OUTER = Symbol('outer exchanges')
+const OUTER = Symbol('outer carriers')
 
 /**
  * Hono's `mount` copies the `Request`, but passes `c.env` on. All clients may share that object, and a queue may mix their async
- * contexts. So each request gets a proxy of its own, which leads to its exchange.
+ * contexts. So each request gets a proxy of its own, which leads to its carrier.
  */
-function withOuter(env: Record<string | symbol, unknown>, exchange: AnyExchange): object {
-  const outer = [...((env[OUTER] ?? []) as AnyExchange[]), exchange]
+function withOuter(env: Record<string | symbol, unknown>, carrier: AnyCarrier): object {
+  const outer = [...((env[OUTER] ?? []) as AnyCarrier[]), carrier]
   return new Proxy(env, { get: (_, name) => (name === OUTER ? outer : env[name]) })
 }
 
-class HonoExchange extends FetchExchange<Context> {
+class HonoCarrier extends FetchCarrier<Context> {
   constructor(gate: SessionGate<Context>, c: Context) {
     super(gate, c, c.req.raw)
     // Only `@hono/node-server` has these.
@@ -41,17 +41,17 @@ class HonoExchange extends FetchExchange<Context> {
     this.nodeResponse = outgoing
   }
 
-  /** The exchange of an outer middleware, if this request shares its session. */
-  findOuter(): AnyExchange | undefined {
+  /** The carrier of an outer middleware, if this request shares its session. */
+  findOuter(): AnyCarrier | undefined {
     const { req, env } = this.request
-    const outer: AnyExchange[] = [...exchangesOf(req.raw), ...(env?.[OUTER] ?? [])]
+    const outer: AnyCarrier[] = [...carriersOf(req.raw), ...(env?.[OUTER] ?? [])]
     return outer.find(one => one.isRunning && one.standsFor(this))
   }
 
-  /** Runs the handlers, so that inner requests find this exchange. */
+  /** Runs the handlers, so that inner requests find this carrier. */
   async run(next: () => Promise<void>): Promise<void> {
     const c = this.request
-    const known = exchangesOf(c.req.raw)
+    const known = carriersOf(c.req.raw)
     known.push(this)
     // Another `env` may not work behind a proxy: Bun's server does not, and neither does `structuredClone`.
     if (this.nodeResponse !== undefined && c.env.constructor === Object) c.env = withOuter(c.env, this)
@@ -90,7 +90,7 @@ class HonoExchange extends FetchExchange<Context> {
     return query === -1 ? path : path + url.slice(query)
   }
 
-  protected override get isOver(): boolean {
+  override get isOver(): boolean {
     // On other hosts the request is over when its handlers have returned and its body is read.
     return this.nodeResponse?.destroyed === true || this.nodeResponse?.writableEnded === true
   }
@@ -127,29 +127,29 @@ export function honoSession<Name extends string = 'session'>(
     if (c.get(name) !== undefined) return next()
     const gate = start.now ?? (await start.wait())
     if (gate === undefined) return c.body(null, UNAVAILABLE.status, UNAVAILABLE.headers)
-    const exchange = new HonoExchange(gate, c)
-    const outer = exchange.findOuter()
+    const carrier = new HonoCarrier(gate, c)
+    const outer = carrier.findOuter()
     if (outer !== undefined) {
       show(outer, c)
       await next()
       return takeAssignment(outer, c)
     }
-    const wait = exchange.enter()
+    const wait = carrier.enter()
     const admission = wait instanceof Promise ? await wait : wait
     if (admission.kind === 'skip') return next()
     if (admission.kind !== 'proceed') return c.body(null, admission.status, admission.headers)
-    show(exchange, c)
+    show(carrier, c)
     try {
-      await exchange.run(next)
+      await carrier.run(next)
     } catch (thrown) {
       // Hono handles an Error itself, and throws everything else on.
-      if (thrown instanceof Response) throw await exchange.complete(thrown)
-      await exchange.finish()
+      if (thrown instanceof Response) throw await carrier.complete(thrown)
+      await carrier.finish()
       throw thrown
     }
-    takeAssignment(exchange, c)
-    if (c.res.headers.has('x-hono-already-sent')) return await exchange.finishSent()
-    const response = await exchange.complete(c.res)
+    takeAssignment(carrier, c)
+    if (c.res.headers.has('x-hono-already-sent')) return await carrier.finishSent()
+    const response = await carrier.complete(c.res)
     if (response === c.res) return
     // Otherwise Hono would copy the old headers into the new response.
     c.res = undefined
@@ -157,15 +157,15 @@ export function honoSession<Name extends string = 'session'>(
   }
 
   /** A mounted application has a context of its own. */
-  function show(exchange: AnyExchange, c: Context): void {
-    exchange.onReplaced.push(facade => c.set(name, facade))
-    c.set(name, exchange.facade)
+  function show(carrier: AnyCarrier, c: Context): void {
+    carrier.onReplaced.push(facade => c.set(name, facade))
+    c.set(name, carrier.methods.facade)
   }
 
-  function takeAssignment(exchange: AnyExchange, c: Context): undefined {
+  function takeAssignment(carrier: AnyCarrier, c: Context): undefined {
     const left = c.get(name) as RequestSession | null | undefined
-    if (left == null) exchange.invalidate()
-    else if (left !== exchange.facade) {
+    if (left == null) carrier.methods.invalidate()
+    else if (left !== carrier.methods.facade) {
       const text = `c.set('${name}', …) takes nothing but null. If another library uses this name, set the option variable`
       start.now?.report(new TypeError(text), c)
     }

@@ -1,31 +1,13 @@
 import type { IncomingMessage } from 'node:http'
 import type { Context, Middleware } from 'koa'
 import type { Admission, Admitted } from '../requests/admit/admission.js'
-import { NodeExchange } from '../requests/exchanges/node-exchange.js'
-import { assignSession, attach, exchangeOf } from '../requests/exchanges/node-hooks.js'
-import { isAbandoned } from '../requests/exchanges/node-request.js'
+import { NodeCarrier } from '../requests/carriers/node-carrier.js'
+import { assignSession, methodsOf } from '../requests/carriers/node-hooks.js'
+import { isAbandoned, isSecureRequest } from '../requests/carriers/node-request.js'
 import { type OwnResponse, UNAVAILABLE } from '../requests/respond/refusal.js'
-import { gateOf, type SessionGate } from '../requests/session-gate.js'
+import { gateOf } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
 import type { RequestSession } from '../requests/use/request-session.js'
-
-/** Uses Koa's own `app.proxy` to decide whether a connection is secure. */
-class KoaExchange extends NodeExchange {
-  readonly #ctx: Context
-
-  constructor(gate: SessionGate<IncomingMessage>, ctx: Context) {
-    super(gate, ctx.req, ctx.res)
-    this.#ctx = ctx
-  }
-
-  override get url(): string {
-    return this.#ctx.originalUrl
-  }
-
-  override get isSecure(): boolean {
-    return this.#ctx.secure || super.isSecure
-  }
-}
 
 const SESSION: PropertyDescriptor & ThisType<Context> = {
   configurable: true,
@@ -34,13 +16,13 @@ const SESSION: PropertyDescriptor & ThisType<Context> = {
     return sessionOf(this)
   },
   set(value: unknown) {
-    assignSession(exchangeOf(this.req), value, 'ctx.session')
+    assignSession(methodsOf(this.req), value, 'ctx.session')
   },
 }
 
 /** `ctx.session` with its type. Undefined if the option `filter` or the cookie's path excludes the request. */
 export function sessionOf(ctx: Pick<Context, 'req'>): RequestSession | undefined {
-  return exchangeOf(ctx.req)?.facade
+  return methodsOf(ctx.req)?.facade
 }
 
 /**
@@ -68,12 +50,13 @@ export function koaSession(options: ClusterSessionOptions): Middleware {
   const start = gateOf<IncomingMessage>(options)
   return async function handleSession(ctx, next) {
     const { req, res } = ctx
-    if (exchangeOf(req) !== undefined) return next()
+    if (methodsOf(req) !== undefined) return next()
     const gate = start.now ?? (await start.wait())
     if (gate === undefined) return respondInKoa(ctx, UNAVAILABLE)
-    const exchange = new KoaExchange(gate, ctx)
-    return await carryOutInKoa(exchange.admit(), ctx, next, () => {
-      attach(exchange, req, res)
+    // Koa's own `app.proxy` also decides whether a connection is secure.
+    const carrier = new NodeCarrier(gate, res, req, ctx.originalUrl, () => ctx.secure || isSecureRequest(req))
+    return await carryOutInKoa(carrier.exchange.admit(), ctx, next, () => {
+      carrier.attach()
       Object.defineProperty(ctx, 'session', SESSION)
       return next()
     })

@@ -10,7 +10,7 @@ import {
 import { isNextBuild } from '../../../base/next-build.js'
 import { sessionBehind } from '../../../sessions/session/session.js'
 import { unavailableError } from '../requests/admit/admission.js'
-import { type FetchExchange, responseOf } from '../requests/exchanges/fetch-exchange.js'
+import { type FetchCarrier, responseOf } from '../requests/carriers/fetch-carrier.js'
 import { UNAVAILABLE } from '../requests/respond/refusal.js'
 import type { SessionGate } from '../requests/session-gate.js'
 import type { SessionHost } from '../requests/session-host.js'
@@ -28,8 +28,8 @@ import {
   type SessionWork,
   unlessTemporary,
 } from './fetch.js'
+import { NextCarrier, watchResponses } from './next-carrier.js'
 import { type CookieJar, cookieHeader, isSealed, setCookies } from './next-cookies.js'
-import { NextExchange, watchResponses } from './next-exchange.js'
 
 /** The headers in which `NextResponse.next({ request: { headers } })` replaces those of the request. */
 const NAMES = 'x-middleware-override-headers'
@@ -80,12 +80,12 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
   // A page cannot set the route cookie, so it would report the same move again and again.
   const reading = lazyGate({ ...options, cluster, readOnly: true, onMoved: () => {} })
   /** Calls inside `withSession` share its session. */
-  const running = new AsyncLocalStorage<{ exchange: FetchExchange | undefined }>()
+  const running = new AsyncLocalStorage<{ carrier: FetchCarrier | undefined }>()
 
   /** Calls that run side by side share it too. Each request has its own jar. */
-  const writers = new WeakMap<CookieJar, NextExchange>()
+  const writers = new WeakMap<CookieJar, NextCarrier>()
 
-  async function open(getGate: () => Promise<SessionGate<Request>>, given?: Request): Promise<NextExchange> {
+  async function open(getGate: () => Promise<SessionGate<Request>>, given?: Request): Promise<NextCarrier> {
     // These calls come first: they tell a build that the route is dynamic, and it goes no further.
     const jar = await next.cookies()
     const headers = await next.headers()
@@ -96,45 +96,45 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
     const request = given ?? requestOf(headers, gate.cookie.options.path)
     const shared = getGate === writing ? writers.get(jar) : undefined
     if (shared?.isOpen === true) return shared
-    const exchange = new NextExchange(gate, request, cookieHeader(jar, headers.get('cookie')))
-    if (getGate === writing) writers.set(jar, exchange)
-    return exchange
+    const carrier = new NextCarrier(gate, request, cookieHeader(jar, headers.get('cookie')))
+    if (getGate === writing) writers.set(jar, carrier)
+    return carrier
   }
 
-  async function share<T>(exchange: FetchExchange | undefined, work: SessionWork<T>): Promise<T> {
-    const store = { exchange }
+  async function share<T>(carrier: FetchCarrier | undefined, work: SessionWork<T>): Promise<T> {
+    const store = { carrier }
     try {
-      return await running.run(store, () => runWork(exchange, work))
+      return await running.run(store, () => runWork(carrier, work))
     } finally {
-      store.exchange = undefined
+      store.carrier = undefined
     }
   }
 
   async function readSession(): Promise<RequestSession> {
     // Next.js refuses this in a cached function, whose result other users would get.
     await next.cookies()
-    const outer = running.getStore()?.exchange?.facade
+    const outer = running.getStore()?.carrier?.methods.facade
     if (outer !== undefined) return forRendering(outer)
-    const exchange = await open(reading)
-    await admit(exchange)
-    endUse(exchange)
-    const { pendingDelta } = sessionBehind(exchange.facade)
+    const carrier = await open(reading)
+    await admit(carrier)
+    endUse(carrier.exchange)
+    const { pendingDelta } = sessionBehind(carrier.methods.facade)
     for (const name of pendingDelta.names()) {
       // A value that is not replicated is the same object in all requests.
       if (pendingDelta.base(pendingDelta.scope.stored(name) ?? '') !== undefined) freezeDeep(pendingDelta.get(name))
     }
-    return forRendering(exchange.facade)
+    return forRendering(carrier.methods.facade)
   }
 
   async function inAction<T>(work: SessionWork<T>): Promise<T> {
     const jar = await next.cookies()
     if (isSealed(jar)) return await readSession().then(session => work(session, { session }))
-    const exchange = await open(writing)
-    await admit(exchange)
+    const carrier = await open(writing)
+    await admit(carrier)
     // `redirect()` throws, so the changes are written after an error too.
-    return await share(exchange, work).finally(async () => {
-      exchange.sendFromAction(jar, await exchange.finish())
-      const refusal = exchange.refusal(200)
+    return await share(carrier, work).finally(async () => {
+      carrier.sendFromAction(jar, await carrier.finish())
+      const refusal = carrier.exchange.refusal(200)
       if (refusal?.status === 503) throw new SessionUnavailableError()
       if (refusal !== undefined)
         throw new Error('A change of the session was not stored. onError or a warning says why')
@@ -144,11 +144,11 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
   async function inRoute(request: Request, handler: SessionWork<Response>): Promise<Response> {
     checkArguments(request, handler)
     const jar = await next.cookies()
-    const exchange = await open(writing, request).catch(unlessTemporary)
-    if (exchange === undefined) return responseOf(UNAVAILABLE)
+    const carrier = await open(writing, request).catch(unlessTemporary)
+    if (carrier === undefined) return responseOf(UNAVAILABLE)
     const gate = await writing()
     const response = await respond(
-      exchange,
+      carrier,
       admitted => share(admitted, handler),
       (cookies, error) => {
         setCookies(jar, cookies)
@@ -161,7 +161,7 @@ export function nextSessionOn(next: NextRequestApi, options: NextSessionOptions)
 
   async function withSession(first: Request | SessionWork<unknown>, handler: SessionWork<Response>): Promise<unknown> {
     await next.cookies()
-    const outer = running.getStore()?.exchange
+    const outer = running.getStore()?.carrier
     if (outer !== undefined) return await runWork(outer, typeof first === 'function' ? first : handler)
     return await (typeof first === 'function' ? inAction(first) : inRoute(first, handler))
   }
@@ -174,8 +174,8 @@ function isRedirect(error: unknown): boolean {
   return error instanceof Error && error.message === 'NEXT_REDIRECT'
 }
 
-async function admit(exchange: FetchExchange): Promise<void> {
-  const admission = await exchange.enter()
+async function admit(carrier: FetchCarrier): Promise<void> {
+  const admission = await carrier.enter()
   if (admission.kind !== 'proceed') throw unavailableError(admission)
 }
 

@@ -3,8 +3,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { parseSetCookie } from 'cookie'
 import { InvalidOptionError } from '../../../base/errors.js'
 import { checkNames } from '../../../base/options.js'
-import { FetchExchange, responseOf } from '../requests/exchanges/fetch-exchange.js'
-import { assignSession, nodeResponseOf } from '../requests/exchanges/node-hooks.js'
+import { FetchCarrier, responseOf } from '../requests/carriers/fetch-carrier.js'
+import { assignSession, nodeResponseOf } from '../requests/carriers/node-hooks.js'
 import { UNAVAILABLE } from '../requests/respond/refusal.js'
 import type { Occasion } from '../requests/session-exchange.js'
 import type { SessionOptions } from '../requests/session-options.js'
@@ -42,13 +42,13 @@ export interface SvelteKitHooks {
 interface Visit {
   readonly res: ServerResponse | undefined
   /** Undefined if the request has no session, because of `filter` or the cookie's path. */
-  admitted?: FetchExchange | undefined
+  admitted?: FetchCarrier | undefined
   /** Then its inner requests share this one. */
-  inner?: FetchExchange
+  inner?: FetchCarrier
 }
 
 /** It sets no cookies, because SvelteKit would pass them on to the client, in place of the client's own. */
-class StrangerExchange extends FetchExchange {
+class StrangerCarrier extends FetchCarrier {
   override async finish(occasion?: Occasion): Promise<readonly string[]> {
     await super.finish(occasion)
     return []
@@ -96,15 +96,15 @@ export function sveltekitSession(options: SvelteKitSessionOptions): SvelteKitHoo
       if (outer?.admitted !== undefined) return await resolve(withLocal(event, outer.admitted))
       const gate = await getGate().catch(unlessTemporary)
       if (gate === undefined) return responseOf(UNAVAILABLE)
-      let exchange = new (isStranger ? StrangerExchange : FetchExchange)(gate, request, request)
+      let carrier = new (isStranger ? StrangerCarrier : FetchCarrier)(gate, request, request)
       const res = outer?.res ?? nodeResponseOf((event.platform as { req?: IncomingMessage })?.req)
-      if (outer !== undefined && gate.covers(exchange)) exchange = outer.inner ??= exchange
-      if (!isStranger) exchange.nodeResponse = res
+      if (outer !== undefined && gate.covers(carrier)) carrier = outer.inner ??= carrier
+      if (!isStranger) carrier.nodeResponse = res
       const visit: Visit = { res }
       // `resolve` replaces this method by one that throws, although a later redirect still gets the cookies.
       const { set } = jar
       const response = await respond(
-        exchange,
+        carrier,
         async admitted => {
           visit.admitted = admitted
           const made = await running.run(admitted ? visit : (outer ?? visit), () => resolve(withLocal(event, admitted)))
@@ -123,13 +123,13 @@ export function sveltekitSession(options: SvelteKitSessionOptions): SvelteKitHoo
   }
 }
 
-function withLocal<Event extends SvelteKitEvent>(event: Event, exchange: FetchExchange | undefined): Event {
-  if (exchange === undefined) return event
+function withLocal<Event extends SvelteKitEvent>(event: Event, carrier: FetchCarrier | undefined): Event {
+  if (carrier === undefined) return event
   Object.defineProperty(event.locals, 'session', {
     configurable: true,
     enumerable: true,
-    get: () => exchange.facade,
-    set: value => assignSession(exchange, value, 'locals.session'),
+    get: () => carrier.methods.facade,
+    set: value => assignSession(carrier.methods, value, 'locals.session'),
   })
   return event
 }

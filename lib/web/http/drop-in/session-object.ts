@@ -81,6 +81,7 @@ export class SessionHandle implements ProxyHandler<object> {
   readonly session: Session
   /** `req.session`. */
   readonly object: object
+  readonly #target = new ExpressSession()
   /** Undefined until somebody asks for the cookie. */
   usedCookie: Cookie | undefined
   /** The names that were assigned after a login. Applications delete other ones to clean up, which must not reach the new session. */
@@ -89,7 +90,12 @@ export class SessionHandle implements ProxyHandler<object> {
   constructor(owner: SessionOwner, session: Session) {
     this.owner = owner
     this.session = session
-    this.object = new Proxy(new ExpressSession(), this)
+    this.object = new Proxy(this.#target, this)
+  }
+
+  /** Whether the application has replaced `touch`. The proxy would be slow to tell. */
+  get hasOwnTouch(): boolean {
+    return Object.hasOwn(this.#target, 'touch')
   }
 
   get cookie(): Cookie {

@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { forWholeApplication, ownOptions } from '../adapters/fastify-plugin.js'
-import { carryOut, NodeRequest } from '../requests/exchanges/node-request.js'
+import { carryOut, isSecureRequest, NodeRequest } from '../requests/carriers/node-request.js'
 import { guardRequests } from './fastify-session.js'
 import { carriedBy } from './fastify-session-object.js'
 import {
@@ -41,7 +41,7 @@ export async function routeCookie(app: FastifyInstance, options: RouteCookieOpti
     const gate = start.now
     if (gate === undefined) return start.delay(reply.raw, () => handleRoute.call(this, request, reply, next))
     const { raw } = request
-    const client = new NodeRequest(raw, request.originalUrl, () => request.protocol === 'https')
+    const client = new NodeRequest(raw, request.originalUrl, () => request.protocol === 'https' || isSecureRequest(raw))
     carryOut(gate.admit(client), reply.raw, next, admitted => {
       route(gate, client, reply.raw, admitted, () => outcomeOf(request, reply.raw.headersSent))
       withClientWrites(admitted, raw, next)

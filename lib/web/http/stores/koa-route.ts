@@ -1,6 +1,6 @@
 import type { Context, Middleware } from 'koa'
 import { carryOutInKoa, respondInKoa } from '../adapters/koa.js'
-import { NodeRequest } from '../requests/exchanges/node-request.js'
+import { isSecureRequest, NodeRequest } from '../requests/carriers/node-request.js'
 import { UNAVAILABLE } from '../requests/respond/refusal.js'
 import { isStale as isStaleRequest, type RouteCookieOptions, route, routeGateOf } from './routed-request.js'
 import { visitOf, withClientWrites } from './store-visit.js'
@@ -29,7 +29,7 @@ export function routeCookie(options: RouteCookieOptions): Middleware {
   return async function handleRoute(ctx, next) {
     const gate = start.now ?? (await start.wait())
     if (gate === undefined) return respondInKoa(ctx, UNAVAILABLE)
-    const client = new NodeRequest(ctx.req, ctx.originalUrl, () => ctx.secure)
+    const client = new NodeRequest(ctx.req, ctx.originalUrl, () => ctx.secure || isSecureRequest(ctx.req))
     return await carryOutInKoa(gate.admit(client), ctx, next, admitted => {
       route(gate, client, ctx.res, admitted, () => {
         const { id, views, written, isRegenerated } = visitOf(ctx.req)

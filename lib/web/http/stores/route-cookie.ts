@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import type { SessionHandler } from '../adapters/node.js'
-import { carryOut, NodeRequest } from '../requests/exchanges/node-request.js'
+import { carryOut, NodeRequest } from '../requests/carriers/node-request.js'
 import { NONE } from '../requests/session-gate.js'
 import { type RouteCookieOptions, route, routeGateOf } from './routed-request.js'
 import { visitOf, withClientWrites } from './store-visit.js'

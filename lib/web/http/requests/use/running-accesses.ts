@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import { atWakeUp, pulse } from '../../../../base/runtime/node-clock.js'
 import type { Session } from '../../../../sessions/session/session.js'
-import { isUpgrade } from '../exchanges/node-request.js'
+import { isUpgrade } from '../carriers/node-request.js'
 
 /** Less than a third of the shortest lifetime that a session can have. */
 const PERIOD_MS = 250

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Session } from '../../../../sessions/session/session.js'
 import type { AfterStart } from '../admit/after-start.js'
-import { NodeRequest } from '../exchanges/node-request.js'
+import { NodeRequest } from '../carriers/node-request.js'
 import { gateOf, type SessionGate } from '../session-gate.js'
 import type { ClusterSessionOptions } from '../session-options.js'
 import { SignOnVisit } from './sign-on.js'

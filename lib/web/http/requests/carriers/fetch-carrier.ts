@@ -7,11 +7,11 @@ import type { Admission } from '../admit/admission.js'
 import { hasChanges } from '../commit/request-writes.js'
 import { beforeHeaders, guardHeaders } from '../respond/node-headers.js'
 import { describesResult, type OwnResponse } from '../respond/refusal.js'
-import type { Occasion } from '../session-exchange.js'
+import { type Carrier, type Occasion, SessionExchange } from '../session-exchange.js'
 import { SECRET_NAMES, type SessionGate } from '../session-gate.js'
-import { ExchangeWithMethods } from '../use/exchange-methods.js'
 import type { RequestSession } from '../use/request-session.js'
 import { endUse, startUse } from '../use/running-accesses.js'
+import { SessionMethods } from '../use/session-methods.js'
 import { isForwardedSecure } from './node-request.js'
 
 /** Next.js loads one copy of the library for its proxy, and one for the routes. */
@@ -22,22 +22,25 @@ const TWO_SESSIONS =
   'login in the inner one can be lost. Give the inner middleware another name, or the same options and the same Request. With Hono, ' +
   'use app.route, or mount the inner application with replaceRequest: false and give it its basePath'
 
-const EXCHANGES: unique symbol = Symbol('exchanges')
+const CARRIERS: unique symbol = Symbol('carriers')
 
-/** An exchange of any adapter. */
+/** A carrier of any adapter. */
 // biome-ignore lint/suspicious/noExplicitAny: each adapter gives its callbacks another type of request.
-export type AnyExchange = FetchExchange<any>
+export type AnyCarrier = FetchCarrier<any>
 
-/** The exchanges that serve a request. */
-export function exchangesOf(request: Request & { [EXCHANGES]?: AnyExchange[] }): AnyExchange[] {
-  request[EXCHANGES] ??= []
-  return request[EXCHANGES]
+/** The carriers that serve a request. */
+export function carriersOf(request: Request & { [CARRIERS]?: AnyCarrier[] }): AnyCarrier[] {
+  request[CARRIERS] ??= []
+  return request[CARRIERS]
 }
 
 /** A `Request` of the Fetch API and its session. `R`: what the application's callbacks get. */
-export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
-  override readonly request: R
-  protected override areHeadersSent = false
+export class FetchCarrier<R = Request> implements Carrier<R> {
+  readonly request: R
+  readonly exchange: SessionExchange<R>
+  readonly methods: SessionMethods<R>
+  readonly hasManyResponses = true
+  areHeadersSent = false
   readonly #raw: Request
   readonly #cookie: string | undefined
   /** The response of Node that will carry ours, if the framework shows it. The framework may still change the headers. */
@@ -53,63 +56,69 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
   #commitsLate = false
 
   constructor(gate: SessionGate<R>, request: R, raw: Request, cookie: string | null = raw.headers.get('cookie')) {
-    super(gate, cookie ?? undefined)
     this.request = request
     this.#raw = raw
     this.#cookie = cookie ?? undefined
+    this.exchange = new SessionExchange(gate, this)
+    this.methods = new SessionMethods(this.exchange)
   }
 
-  override get method(): string {
+  get method(): string {
     return this.#raw.method
   }
 
-  override header(name: string): string | undefined {
+  header(name: string): string | undefined {
     return name === 'cookie' ? this.#cookie : (this.#raw.headers.get(name) ?? undefined)
   }
 
-  override get url(): string {
+  get url(): string {
     const { pathname, search } = new URL(this.#raw.url)
     return pathname + search
   }
 
-  override get isSecure(): boolean {
+  get isSecure(): boolean {
     return this.#raw.url.startsWith('https:') || isForwardedSecure(this.header('x-forwarded-proto'))
   }
 
-  protected override get isOver(): boolean {
+  get isOver(): boolean {
     return this.#raw.signal.aborted
   }
 
-  protected override facadeReplaced(facade: RequestSession | undefined): void {
+  get isGone(): boolean {
+    return this.isOver
+  }
+
+  facadeReplaced(facade: RequestSession | undefined): void {
     for (const show of this.onReplaced) show(facade)
   }
 
-  /** Whether this exchange can take the place of another one for the same request, which may be from another middleware. */
-  standsFor(other: AnyExchange): boolean {
+  /** Whether this carrier can take the place of another one for the same request, which may be from another middleware. */
+  standsFor(other: AnyCarrier): boolean {
     if (this.#cookie !== other.#cookie) return false
-    if (this.gate === other.gate) return true
-    if (!this.gate.hasSameSessions(other.gate) || !this.gate.covers(this) || !other.gate.covers(other)) return false
-    return this.view?.readOnly === other.view?.readOnly
+    const [own, its] = [this.exchange.gate, other.exchange.gate]
+    if (own === its) return true
+    if (!own.hasSameSessions(its) || !own.covers(this) || !its.covers(other)) return false
+    return this.exchange.view?.readOnly === other.exchange.view?.readOnly
   }
 
   /** As `admit`, for each of several calls that serve the same request. A call that proceeds must {@link finish}. */
   enter(): Admission | Promise<Admission> {
     this.#calls++
     this.areHeadersSent = false
-    if (this.stage === 'final') this.stage = 'taken'
-    if (this.#admission !== undefined) startUse(this)
-    this.#admission ??= this.admit()
+    if (this.exchange.stage === 'final') this.exchange.stage = 'taken'
+    if (this.#admission !== undefined) startUse(this.exchange)
+    this.#admission ??= this.exchange.admit()
     return this.#admission
   }
 
   /** Writes the changes, and resolves with the `Set-Cookie` values when they are acknowledged. Ask `refusal` afterwards. */
   async finish(occasion: Occasion = 'body'): Promise<readonly string[]> {
     this.#calls = Math.max(0, this.#calls - 1)
-    if (this.#calls === 0) endUse(this)
-    const cookies = await new Promise<readonly string[]>(resolve => this.conclude(occasion, resolve))
+    if (this.#calls === 0) endUse(this.exchange)
+    const cookies = await new Promise<readonly string[]>(resolve => this.exchange.conclude(occasion, resolve))
     this.areHeadersSent = this.#calls === 0
-    this.stage = this.areHeadersSent ? 'final' : 'taken'
-    if (this.privateCookies !== undefined) this.guardLater(this.privateCookies)
+    this.exchange.stage = this.areHeadersSent ? 'final' : 'taken'
+    if (this.exchange.privateCookies !== undefined) this.guardLater(this.exchange.privateCookies)
     return cookies
   }
 
@@ -123,27 +132,22 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
     beforeHeaders(res, args => guardHeaders(res, args, { ...own, has }))
   }
 
-  /** Each call needs the cookies, because nobody knows whose response the client gets. */
-  override commitAndTakeCookies(occasion: Occasion): readonly string[] {
-    return this.commitForCookies(occasion)
-  }
-
   /** {@link finish} for a response. Returns it with the cookies, or a refusal in its place. */
   async complete(response: Response): Promise<Response> {
     const isComplete = isFixed(response) ? isPlainText(response) : response.body === null
     const cookies = await this.finish(isComplete ? 'end' : 'body')
-    const refusal = this.refusal(response.status)
+    const refusal = this.exchange.refusal(response.status)
     if (refusal !== undefined) return this.withCookies(responseOf(refusal, response), cookies)
     // Nobody can construct a copy of a network error or of an upgrade.
     if (response.status < 200) return response
-    const body = isFixed(response) || this.isClosed ? null : response.body
+    const body = isFixed(response) || this.exchange.isClosed ? null : response.body
     const inner = this.#innerCookies(response)
     if (body === null && cookies.length === 0 && inner === undefined) return response
     if (inner !== undefined) {
       this.guardLater(inner)
       const taken = response.headers.getSetCookie().filter(inner.has).map(placeOf)
       const isReplacing = (own: string): boolean =>
-        nameOf(own) === this.gate.cookie.name && taken.includes(placeOf(own))
+        nameOf(own) === this.exchange.gate.cookie.name && taken.includes(placeOf(own))
       if (cookies.some(isReplacing)) warn('TRIBELINE_TWO_SESSIONS', TWO_SESSIONS)
     }
     return this.withCookies(response, cookies, body === null ? response.body : this.#follow(body), inner)
@@ -152,7 +156,8 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
   /** The cookies that the handler has taken from an inner request with a session of its own. No shared cache may keep them either. */
   #innerCookies({ headers }: Response): PrivateCookies | undefined {
     if (!headers.has('set-cookie')) return undefined
-    const isInner = (cookie: string): boolean => SECRET_NAMES.has(nameOf(cookie)) && !this.privateCookies?.has(cookie)
+    const isInner = (cookie: string): boolean =>
+      SECRET_NAMES.has(nameOf(cookie)) && !this.exchange.privateCookies?.has(cookie)
     const pairs = headers.getSetCookie().filter(isInner).map(pairOf)
     if (pairs.length === 0) return undefined
     const sent = this.#cookie?.split(/; */) ?? []
@@ -169,7 +174,7 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
   ): Response {
     const headers = new Headers(response.headers)
     for (const cookie of cookies) headers.append('Set-Cookie', cookie)
-    const guarded = [this.privateCookies, inner].filter(some => some !== undefined)
+    const guarded = [this.exchange.privateCookies, inner].filter(some => some !== undefined)
     const guard = (target: Headers): void => {
       for (const some of guarded) this.keepPrivate(target, some)
     }
@@ -184,7 +189,7 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
   }
 
   /** Frameworks run work after the response, as Next.js does with `after()`. Its changes must not be lost in silence. */
-  override changed(): void {
+  changed(): void {
     if (!this.areHeadersSent || this.#commitsLate) return
     this.#commitsLate = true
     nextTurn(() => void this.#commitLate())
@@ -202,8 +207,8 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
       if (isCancelled) return
       if (!done) return controller.enqueue(value)
       await this.#commitLate()
-      this.countEnd()
-      if (this.refusal(200) !== undefined) throw new Error('A change of the session was not stored')
+      this.exchange.countEnd()
+      if (this.exchange.refusal(200) !== undefined) throw new Error('A change of the session was not stored')
       controller.close()
     }
     const cancel = async (reason: unknown): Promise<void> => {
@@ -215,20 +220,21 @@ export class FetchExchange<R = Request> extends ExchangeWithMethods<R> {
   }
 
   get #current(): Session | undefined {
-    const { facade } = this
+    const { facade } = this.methods
     return facade === undefined ? undefined : sessionBehind(facade)
   }
 
   async #commitLate(): Promise<void> {
     this.#commitsLate = false
     await new Promise<void>(resolve =>
-      this.writes.whenFresh(() => {
+      this.exchange.writes.whenFresh(() => {
         // With `detect: 'get'` or `'all'`, a second commit would write everything again.
-        if (hasChanges(this.#current)) this.commit('body')
+        if (hasChanges(this.#current)) this.exchange.commit('body')
         resolve()
       }),
     )
-    if (this.writes.isAwaitingReceipts) await new Promise<void>(resolve => this.writes.afterReceipts(resolve))
+    if (this.exchange.writes.isAwaitingReceipts)
+      await new Promise<void>(resolve => this.exchange.writes.afterReceipts(resolve))
   }
 }
 

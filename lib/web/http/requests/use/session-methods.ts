@@ -20,8 +20,11 @@ import { type LoginTerms, signOnOf } from '../../../../sessions/users/login-writ
 import { LOGIN_NAMES } from '../../../../sessions/users/users.js'
 import { pausedTooOften, untilFresh } from '../after-wait.js'
 import { principalIn } from '../commit/derived-logins.js'
+import type { RequestWrites } from '../commit/request-writes.js'
 import { findTimedOut } from '../http-sessions.js'
-import { SessionExchange, tooLate } from '../session-exchange.js'
+import type { ResponseCookies } from '../respond/response-cookies.js'
+import { type SessionExchange, tooLate } from '../session-exchange.js'
+import type { SessionGate } from '../session-gate.js'
 import { attributesOf } from './kept-attributes.js'
 import { type OwnCookie, ownCookie } from './own-cookie.js'
 import { continueAs } from './present-view.js'
@@ -35,23 +38,40 @@ import {
   type RequestSession,
 } from './request-session.js'
 
-/** Adds `req.session` to an exchange, and carries out those of its methods that need the request. */
-export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implements FacadeOwner {
+/** Makes `req.session`, and carries out those of its methods that need the request. */
+export class SessionMethods<R> implements FacadeOwner {
+  readonly exchange: SessionExchange<R>
+  protected readonly gate: SessionGate<R>
+  protected readonly writes: RequestWrites
+  protected readonly cookies: ResponseCookies<R>
   #facade: RequestSession | undefined
   #isDestroyed = false
+
+  constructor(exchange: SessionExchange<R>) {
+    this.exchange = exchange
+    this.gate = exchange.gate
+    this.writes = exchange.writes
+    this.cookies = exchange.cookies
+  }
+
+  get stale(): boolean {
+    return this.exchange.stale
+  }
 
   /** The session as the application sees it; loads it. Undefined after {@link destroy}, although the type does not say so. */
   get facade(): RequestSession {
     if (this.#isDestroyed) return undefined as never
-    if (this.#facade === undefined) this.#facade = facadeOf(this.current, this)
+    if (this.#facade === undefined) this.#facade = facadeOf(this.exchange.current, this)
     return this.#facade
   }
 
-  /** Called if the application has to see another session object, or none. For frameworks that keep the object. */
-  protected facadeReplaced(_facade: RequestSession | undefined): void {}
+  /** Called if the application has to see another session object, or none. */
+  protected facadeReplaced(facade: RequestSession | undefined): void {
+    this.exchange.carrier.facadeReplaced?.(facade)
+  }
 
   invalidate(): void {
-    this.endIfOpen(this.current)
+    this.endIfOpen(this.exchange.current)
   }
 
   regenerate(old: Session, options: RegenerateOptions): RequestSession {
@@ -91,7 +111,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     lifetime: 'new' | 'renewed' | 'continued',
   ): Session {
     const { gate } = this
-    const session = gate.create(this.view, this.request, attributes, this.cookies.sent.id)
+    const session = gate.create(this.exchange.view, this.exchange.carrier.request, attributes, this.cookies.sent.id)
     if (old.key !== undefined) session.isSuccessor = true
     if (lifetime === 'new' || session.isReadOnly) return session
     if (lifetime === 'continued') continueLifetime(session, old, gate.sessions.manager.clusterMs())
@@ -106,20 +126,22 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   /** In place of the end of such a session, the request goes on with an empty one. */
   #leaveToNewUser(view: Session): undefined {
-    if (view === this.loaded) this.regenerate(view, {})
+    if (view === this.exchange.loaded) this.regenerate(view, {})
     forwardFrom(view)
   }
 
   successor(begins: boolean): RequestSession | undefined {
-    const session = this.current
+    const session = this.exchange.current
     if (!session.isInvalidated) return this.facade
     return begins ? this.regenerate(session, {}) : undefined
   }
 
-  changed(): void {}
+  changed(): void {
+    this.exchange.carrier.changed?.()
+  }
 
   destroy(session: Session): Promise<unknown> | undefined {
-    const isCurrent = session === this.loaded
+    const isCurrent = session === this.exchange.loaded
     const receipt = this.endIfOpen(session)
     if (!isCurrent) return receipt
     this.#isDestroyed = true
@@ -131,15 +153,21 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const { sessions } = this.gate
     if (!(await untilFresh(sessions))) throw pausedTooOften()
     if (old.key !== undefined && !old.isInvalidated) await this.gate.sessions.manager.load?.(old.id)
-    const session = old.isValid && old.key !== undefined ? sessions.manager.find(old.id, this.view) : undefined
+    const session = old.isValid && old.key !== undefined ? sessions.manager.find(old.id, this.exchange.view) : undefined
     if (session === undefined) throw new SessionInvalidError(old.id)
-    this.signOn?.hideUnapproved(session)
+    this.exchange.signOn?.hideUnapproved(session)
     this.#replace(old, session)
   }
 
   cookieOf(session: Session): OwnCookie {
     const { cookie, sessions } = this.gate
-    return ownCookie({ session, options: cookie.options, client: this, sessions, now: () => sessions.manager.wallMs() })
+    return ownCookie({
+      session,
+      options: cookie.options,
+      client: this.exchange.carrier,
+      sessions,
+      now: () => sessions.manager.wallMs(),
+    })
   }
 
   #replace(old: Session, session: Session): RequestSession {
@@ -149,7 +177,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   #show(session: Session): RequestSession {
     this.#isDestroyed = false
-    this.loaded = session
+    this.exchange.loaded = session
     this.#facade = undefined
     const { facade } = this
     this.facadeReplaced(facade)
@@ -164,15 +192,15 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   /** See {@link RequestSession.save}. Writes at once, unless the member is still catching up after a pause of the process. */
   save(session: Session): Promise<SendReceipt | undefined> {
     const { gate } = this
-    const isLast = this.stage !== 'open'
-    this.mustStore = true
+    const isLast = this.exchange.stage !== 'open'
+    this.exchange.mustStore = true
     const saved = this.writes.runWhenFresh(session, () => {
       if (!this.cookies.isSuperseded(session)) return gate.logins.commit(session, { ...gate.send, storeEmpty: true })
       return gate.sessions.manager.discard(session)
     })
     // If the response is still to come, its commit fails with the same error and reports it.
     saved.catch(error => {
-      if (isLast && !(error instanceof SendError)) gate.report(error, this.request)
+      if (isLast && !(error instanceof SendError)) gate.report(error, this.exchange.carrier.request)
     })
     return saved
   }
@@ -184,11 +212,11 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const keepsAll = keep === undefined ? !this.#isOfOtherUser(session, principal) : keep === true
     const names = keepsAll ? undefined : (listIn(keep) ?? [])
     const keepsId = options.keepId === true && names === undefined
-    if (this.areHeadersSent && (!keepsId || session.key === undefined)) return this.#refuseNewId()
-    this.mustStore = true
+    if (this.exchange.carrier.areHeadersSent && (!keepsId || session.key === undefined)) return this.#refuseNewId()
+    this.exchange.mustStore = true
     this.#endAfterSentId(session, principal)
     const succeeded = (): void => {
-      this.signOn?.loggedIn(principal)
+      this.exchange.signOn?.loggedIn(principal)
       this.cookies.isRenewed = true
     }
     const keepsDeadline = names === undefined && former !== undefined
@@ -197,7 +225,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     const terms: LoginTerms = {
       ...send,
       formerId: keepsId || sentId === undefined ? undefined : digestOf(sentId),
-      signOn: this.signOn !== undefined,
+      signOn: this.exchange.signOn !== undefined,
       keepsDeadline,
       configuredLifetime,
       ...options,
@@ -214,7 +242,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
       if (error instanceof SendError) succeeded()
     }
     login.then(succeeded, failed)
-    return this.writes.holdFor(login)
+    return this.#followed(this.writes.holdFor(login))
   }
 
   #isOfOtherUser(session: Session, principal: string): boolean {
@@ -230,7 +258,8 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     names: readonly string[] | undefined,
     terms: LoginTerms,
   ): Promise<SendReceipt> {
-    const { cookies, view } = this
+    const { cookies } = this
+    const { view } = this.exchange
     const { sessions } = this.gate
     const { history } = sessions.manager
     const id = cookies.isRenewed ? undefined : cookies.sent.id
@@ -240,7 +269,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
       users: this.gate.users,
       repeats: id ? new RepeatedLogins(history, id, call, cookies.client.sinceMs) : undefined,
       isThere: session => this.#isThere(session),
-      maySwitch: () => this.stage === 'open' && !this.areHeadersSent,
+      maySwitch: () => this.exchange.stage === 'open' && !this.exchange.carrier.areHeadersSent,
       create: attributes => {
         const session = this.#successorOf(old, attributes, terms.keepsDeadline === true ? 'continued' : 'renewed')
         this.beforeLogin(session, names === undefined)
@@ -258,13 +287,14 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
 
   /** Gives the request, and the objects of `old`, another session. Returns a function that undoes this. */
   #switchTo(session: Session, old: Session): () => void {
-    const { cookies, current } = this
+    const { cookies } = this
+    const { current } = this.exchange
     const { isRenewed } = cookies
     cookies.renew(old)
     continueAs(old, session)
     this.#show(session)
     return () => {
-      if (this.loaded !== session || session.isInvalidated) return
+      if (this.exchange.loaded !== session || session.isInvalidated) return
       cookies.isRenewed = isRenewed
       continueAs(session, old)
       this.#show(current)
@@ -290,7 +320,12 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
     if (this.#isLoggedInMeanwhile(session)) return this.#leaveToNewUser(session)
     this.#endAfterSentId(session)
     this.cookies.end(session)
-    return this.writes.run(() => this.#invalidate(session))
+    return this.#followed(this.writes.run(() => this.#invalidate(session)))
+  }
+
+  #followed<T extends Promise<unknown> | undefined>(receipt: T): T {
+    this.exchange.formerStore?.follow(receipt)
+    return receipt
   }
 
   /**
@@ -315,7 +350,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   /** If another request has ended the session since this one was admitted, this logout fails with that one. */
   #awaitEarlierEnd(): void {
     const { sessions } = this.gate
-    const view = this.admittedSession
+    const view = this.exchange.admitted.loaded
     if (view === undefined || !sessions.isGone(view)) return
     const check = (): void => {
       if (!sessions.isGone(view)) void this.writes.add(Promise.reject(new SessionUnavailableError()))
@@ -342,10 +377,10 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   }
 
   changeId(session: Session): Promise<SendReceipt> | undefined {
-    if (this.areHeadersSent && session.key !== undefined) return this.#refuseNewId()
+    if (this.exchange.carrier.areHeadersSent && session.key !== undefined) return this.#refuseNewId()
     if (!this.cookies.isRenewed) this.cookies.hasKeptNothing = session.key === undefined
     this.cookies.renew(session)
-    if (!this.gate.sessions.isOvertaken(session)) return this.rename(session)
+    if (!this.gate.sessions.isOvertaken(session)) return this.#followed(this.rename(session))
     // A copy of a login would escape a logout. Without a login, this request may be about to put a user into the session.
     if (session.principal === undefined) this.#branch(session)
     else this.cookies.giveUp(session)
@@ -379,7 +414,7 @@ export abstract class ExchangeWithMethods<R> extends SessionExchange<R> implemen
   /** The client would lose its session, because it has only the old id. */
   #refuseNewId(): Promise<never> {
     const error = tooLate('cannot get a new id')
-    this.refuse(error)
+    this.exchange.refuse(error)
     return ignorable(Promise.reject(error))
   }
 }

@@ -4,22 +4,24 @@ import type { Admission, Admitted, GateRequest } from '../admit/admission.js'
 import { callAfter } from '../after-wait.js'
 import { isResponseOver, setHead } from '../respond/held-response.js'
 
-/** A request of `node:http` as the gate needs it. `isSecure`: whether the framework says that it came over TLS. */
+/** A request of `node:http` as the gate needs it. `isSecure`: tells whether it came over TLS, if the framework knows better. */
 export class NodeRequest implements GateRequest<IncomingMessage> {
   readonly request: IncomingMessage
   readonly method: string | undefined
   readonly url: string
-  readonly #isSecure: (() => boolean) | undefined
+  readonly #cookie: string | undefined
+  readonly #isSecure: (req: IncomingMessage) => boolean
 
-  constructor(req: IncomingMessage, url: string = urlOf(req), isSecure?: () => boolean) {
+  constructor(req: IncomingMessage, url: string = urlOf(req), isSecure: typeof isSecureRequest = isSecureRequest) {
     this.request = req
     this.method = req.method
     this.url = url
+    this.#cookie = req.headers.cookie
     this.#isSecure = isSecure
   }
 
   get isSecure(): boolean {
-    return this.#isSecure?.() === true || isSecureRequest(this.request)
+    return this.#isSecure(this.request)
   }
 
   get isGone(): boolean {
@@ -27,7 +29,7 @@ export class NodeRequest implements GateRequest<IncomingMessage> {
   }
 
   header(name: 'accept' | 'cookie' | 'sec-fetch-site' | 'upgrade'): string | undefined {
-    return this.request.headers[name]
+    return name === 'cookie' ? this.#cookie : this.request.headers[name]
   }
 }
 
@@ -63,9 +65,14 @@ export function urlOf(req: IncomingMessage & { readonly originalUrl?: string }):
 
 /** Whether a request came over TLS, to this server or to a proxy. */
 export function isSecureRequest(req: IncomingMessage): boolean {
-  if ((req.socket as { encrypted?: boolean }).encrypted === true) return true
+  if (isEncrypted(req)) return true
   // Applications behind other kinds of proxies override `req.secure` of Express.
   return isForwardedSecure(req.headers['x-forwarded-proto']) || (req as { secure?: boolean }).secure === true
+}
+
+/** Whether a request came over TLS to this server. */
+export function isEncrypted(req: IncomingMessage): boolean {
+  return (req.socket as { encrypted?: boolean }).encrypted === true
 }
 
 /** Whether `X-Forwarded-Proto` names TLS. The header needs no trust, because a forged one affects only the cookies of its sender. */

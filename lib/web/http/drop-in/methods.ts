@@ -1,36 +1,46 @@
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import { SessionInvalidError } from '../../../base/errors.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import type { CommitOptions } from '../../../sessions/session/delta-manager-options.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { continueLifetime } from '../../../sessions/session/session-lifetime.js'
-import { NodeExchange } from '../requests/exchanges/node-exchange.js'
+import type { SessionExchange, SessionPolicy } from '../requests/session-exchange.js'
 import type { CookieWish } from '../requests/session-gate.js'
 import type { OwnCookie } from '../requests/use/own-cookie.js'
 import type { RegenerateOptions, RequestLoginOptions, RequestSession } from '../requests/use/request-session.js'
+import { SessionMethods } from '../requests/use/session-methods.js'
 import { Cookie, isExpired } from '../stores/express-cookie.js'
 import type { ExpressGate } from './gate.js'
+import { RequestMigration } from './migrating.js'
 import { RequestStore, type StoreOwner } from './request-store.js'
 import { SessionHandle, type SessionOwner } from './session-object.js'
 
 /** A request whose session looks and behaves like that of express-session. */
-export class ExpressExchange extends NodeExchange implements SessionOwner, StoreOwner {
-  declare readonly request: IncomingMessage & { session?: unknown }
+export class ExpressMethods extends SessionMethods<IncomingMessage> implements SessionPolicy, SessionOwner, StoreOwner {
+  readonly request: IncomingMessage & { session?: unknown }
   declare protected readonly gate: ExpressGate
+  readonly #migration: RequestMigration | undefined
   #handle!: SessionHandle
   #store: RequestStore | undefined
   /** For how long the session was idle before this request. */
   #idleMs = 0
   #isRegenerated = false
-  #hasEnded = false
-  #hasRunLong = false
   #change: 'cookie' | 'data' | undefined
   /** The `Set-Cookie` value that deletes the cookie, if the application has let it expire. */
   #expired: string | undefined
 
+  constructor(exchange: SessionExchange<IncomingMessage>) {
+    super(exchange)
+    const { migration } = this.gate
+    this.request = exchange.carrier.request
+    this.#migration = migration && new RequestMigration(migration, exchange, this.gate.options.unset)
+    exchange.policy = this
+    exchange.formerStore = this.#migration
+  }
+
   /** Sets `req.session`. It is a plain property, because applications delete it. */
   open(): void {
-    this.#handle = new SessionHandle(this, this.current)
+    this.#handle = new SessionHandle(this, this.exchange.current)
     this.request.session = this.#handle.object
   }
 
@@ -43,25 +53,13 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
     return this.#store
   }
 
-  /** express-session ignores a second `end`. */
-  override end(args: unknown[]): ServerResponse {
-    if (this.#hasEnded) return this.response
-    super.end(args)
-    this.#hasEnded = true
-    return this.response
-  }
-
-  override get isSecure(): boolean {
-    if (this.gate.options.proxy !== false) return super.isSecure
-    return (this.request.socket as { encrypted?: boolean }).encrypted === true
-  }
-
   idOf(session: Session): string {
     return session.id.slice(this.gate.prefix.length)
   }
 
   makeCookie(session: Session, attributes?: object): Cookie {
-    if (attributes === undefined) return this.gate.cookieOf(session, this, session.isNew ? 0 : this.#idleMs)
+    if (attributes === undefined)
+      return this.gate.cookieOf(session, this.exchange.carrier, session.isNew ? 0 : this.#idleMs)
     return attributes instanceof Cookie ? attributes : new Cookie(this.gate.sessions.manager, attributes)
   }
 
@@ -70,7 +68,7 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
   }
 
   running(sid: string): SessionHandle | undefined {
-    return sid === this.sessionID && !this.isOver ? this.#handle : undefined
+    return sid === this.sessionID && !this.exchange.carrier.isOver ? this.#handle : undefined
   }
 
   handleOf({ id }: Session): SessionHandle | undefined {
@@ -78,37 +76,50 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
   }
 
   perform(method: 'save' | 'reload' | 'destroy' | 'regenerate', handle: SessionHandle): unknown {
-    const { current } = this
-    // After `reload` the application may still hold the earlier object.
-    const session = handle.session.id === current.id ? current : handle.session
     if (method === 'save') return this.inTurn(this.#save(handle))
-    if (method === 'destroy') return this.inTurn(this.destroy(session))
-    if (method === 'regenerate') return void this.regenerate(current, {})
-    return this.reload(session).catch(cause => {
+    if (method === 'regenerate')
+      return this.#afterDelete(this.exchange.current, () => void this.regenerate(this.exchange.current, {}))
+    // After `reload` the application may still hold the earlier object.
+    const shown = (): Session =>
+      handle.session.id === this.exchange.current.id ? this.exchange.current : handle.session
+    if (method === 'destroy') {
+      if (this.#migration !== undefined && shown() === this.exchange.current) delete this.request.session
+      return this.#afterDelete(handle.session, () => this.inTurn(this.destroy(shown())))
+    }
+    return this.reload(shown()).catch(cause => {
       throw cause instanceof SessionInvalidError ? new Error('failed to load session', { cause }) : cause
     })
   }
 
   endCurrent(): unknown {
-    return this.endIfOpen(this.current)
+    return this.#afterDelete(this.exchange.current, () => this.endIfOpen(this.exchange.current))
+  }
+
+  /** During a migration, a session ends in the former store first. */
+  #afterDelete<T>(session: Session, end: () => T): T | Promise<Awaited<T>> {
+    return this.#migration === undefined ? end() : this.#migration.afterDelete(session, end)
+  }
+
+  override reload(old: Session): Promise<void> {
+    return this.#migration?.load(old).then(() => super.reload(old)) ?? super.reload(old)
   }
 
   override save(session: Session): Promise<SendReceipt | undefined> {
-    return session === this.#handle.session ? this.#save(this.#handle) : this.store(session)
+    return session === this.#handle.session ? this.#save(this.#handle) : this.#write(session)
   }
 
   #save(handle: SessionHandle): Promise<SendReceipt | undefined> {
-    if (!this.isPassive) handle.session.touch()
+    if (!this.exchange.isPassive) handle.session.touch()
     this.#keepCookie(handle)
-    return this.store(handle.session)
+    return this.#write(handle.session)
   }
 
-  protected store(session: Session): Promise<SendReceipt | undefined> {
-    return super.save(session)
+  #write(session: Session): Promise<SendReceipt | undefined> {
+    return this.#migration?.save(session, () => super.save(session)) ?? super.save(session)
   }
 
   override regenerate(old: Session, options: RegenerateOptions): RequestSession {
-    this.gate.chooseCookie(this)
+    this.gate.chooseCookie(this.exchange.carrier)
     this.#isRegenerated = true
     return super.regenerate(old, options)
   }
@@ -124,19 +135,24 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
   }
 
   protected override beforeLogin(session: Session, keepsCookie: boolean): void {
-    this.gate.chooseCookie(this)
-    this.gate.keepCookie(session, keepsCookie ? this.#handle.cookie : this.gate.cookieOf(session, this))
+    this.gate.chooseCookie(this.exchange.carrier)
+    this.gate.keepCookie(
+      session,
+      keepsCookie ? this.#handle.cookie : this.gate.cookieOf(session, this.exchange.carrier),
+    )
   }
 
   /** `req.session` still shows a session that has ended. So the rest of the request gets an empty one. */
   override logout(session: Session): Promise<SendReceipt | undefined> {
     const replace = (): void => {
-      if (session.isInvalidated && session === this.current) super.regenerate(session, {})
+      if (session.isInvalidated && session === this.exchange.current) super.regenerate(session, {})
     }
-    const receipt = super.logout(session)
-    replace()
-    receipt.then(replace, replace)
-    return receipt
+    return this.#afterDelete(session, () => {
+      const receipt = super.logout(session)
+      replace()
+      receipt.then(replace, replace)
+      return receipt
+    })
   }
 
   protected override rename(session: Session): Promise<SendReceipt> | undefined {
@@ -145,30 +161,26 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
     const { cookie } = this.#handle
     this.regenerate(session, { keep: session.names() })
     this.#handle.usedCookie = cookie
-    if (!this.cookies.hasKeptNothing) continueLifetime(this.current, session, this.gate.sessions.manager.clusterMs())
+    if (!this.cookies.hasKeptNothing)
+      continueLifetime(this.exchange.current, session, this.gate.sessions.manager.clusterMs())
     // If the session had ended, its login must not come back.
-    if (session.key === undefined || !this.cookies.hasKeptNothing) this.current.principal = principal
+    if (session.key === undefined || !this.cookies.hasKeptNothing) this.exchange.current.principal = principal
     return undefined
   }
 
-  protected override use(session: Session): void {
+  found(session: Session): void {
+    const { carrier, isNamedPassive } = this.exchange
+    this.#migration?.found(session)
     this.#idleMs = session.idleMs
     // Otherwise the access counts at the commit, because the handler may turn out to be a poll.
-    if (this.isOver || this.isUpgrade) session.touch()
-    else if (!super.isPassive) this.gate.sessions.touchIfLastMoment(session)
+    if (carrier.isOver || carrier.isUpgrade) session.touch()
+    else if (!isNamedPassive) this.gate.sessions.touchIfLastMoment(session, this.#idleMs)
   }
 
   /** As in express-session, a request without `req.session` or without its usual `touch` does not extend the session. */
-  protected override get isPassive(): boolean {
+  get isPassive(): boolean {
     const { session } = this.request
-    return super.isPassive || !session || Object.hasOwn(session, 'touch')
-  }
-
-  /** The first call can come before the handler has said that it is a poll. */
-  override keepAlive(): boolean {
-    const isFirst = !this.#hasRunLong
-    this.#hasRunLong = true
-    return isFirst || super.keepAlive()
+    return !session || (session === this.#handle?.object ? this.#handle.hasOwnTouch : Object.hasOwn(session, 'touch'))
   }
 
   protected override facadeReplaced(facade: RequestSession | undefined): void {
@@ -177,27 +189,16 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
     else this.open()
   }
 
-  protected override isUnchanged(session: Session): boolean {
-    const { gate } = this
-    const { object, usedCookie } = this.#handle
-    if (this.request.session !== object || usedCookie !== undefined || gate.options.migrate) return false
-    return !session.isNew && !this.isPassive && super.isUnchanged(session) && !gate.isCutShort(session)
-  }
-
-  protected override countAccess(session: Session): void {
-    super.use(session)
-  }
-
-  protected override beforeCommit(session: Session, send: CommitOptions): CommitOptions | undefined {
+  beforeCommit(session: Session, send: CommitOptions): CommitOptions | undefined {
     const shown = this.request.session
-    if (session.key !== undefined) super.use(session)
+    if (session.key !== undefined) this.exchange.countAccess(session)
     if (!shown) {
       if (this.gate.options.unset === 'destroy') this.invalidate()
       return undefined
     }
     if (shown !== this.#handle.object) throw new TypeError('req.session can only be deleted or set to null')
     // A replacement may call the original.
-    if (Object.hasOwn(shown as object, 'touch')) (shown as { touch?(): void }).touch?.()
+    if (this.#handle.hasOwnTouch) (shown as { touch?(): void }).touch?.()
     const how = this.#isRegenerated ? { ...send, storeEmpty: true } : send
     const isEmpty = session.key === undefined && session.names().length === 0 && session.principal === undefined
     if (!isEmpty || how.storeEmpty === true) this.#keepCookie(this.#handle)
@@ -215,10 +216,10 @@ export class ExpressExchange extends NodeExchange implements SessionOwner, Store
     } else if (gate.keepCookie(session, handle.cookie)) this.#change = 'cookie'
   }
 
-  protected override wishFor(session: Session): CookieWish {
+  wishFor(session: Session): CookieWish {
     if (!this.request.session) return 'none'
     if (session.isInvalidated && this.#expired !== undefined) return { deletion: this.#expired }
     const change = this.#change ?? (session.writtenBytes > 0 ? 'data' : undefined)
-    return this.gate.wishFor(session, this.cookies.sent, this, change)
+    return this.gate.wishAfter(session, change)
   }
 }

@@ -3,7 +3,7 @@ import { subscribe } from 'node:diagnostics_channel'
 import type { ServerResponse } from 'node:http'
 import { processWide } from '../../../base/library-copies.js'
 import { nameOf, type PrivateCookies, removeCookies } from '../cookies/shared-caches.js'
-import { FetchExchange } from '../requests/exchanges/fetch-exchange.js'
+import { FetchCarrier } from '../requests/carriers/fetch-carrier.js'
 import { addCookies, beforeHeaders, headersOf } from '../requests/respond/node-headers.js'
 import type { KnownClient } from '../requests/respond/response-cookies.js'
 import type { SessionGate } from '../requests/session-gate.js'
@@ -24,7 +24,7 @@ export function watchResponses(): AsyncLocalStorage<ServerResponse> {
 }
 
 /** A request in Next.js, which sets its cache headers and runs the page after `proxy.js` has returned. */
-export class NextExchange extends FetchExchange {
+export class NextCarrier extends FetchCarrier {
   constructor(gate: SessionGate<Request>, request: Request, cookie: string) {
     super(gate, request, request, cookie)
     const res: (ServerResponse & { [CLIENT]?: KnownClient }) | undefined = watchResponses().getStore()
@@ -33,8 +33,8 @@ export class NextExchange extends FetchExchange {
       res !== undefined && !res.headersSent && (res.req.headers.cookie ?? null) === request.headers.get('cookie')
     if (!isOwn) return
     this.nodeResponse = res
-    res[CLIENT] ??= this.cookies.client
-    this.cookies.client = res[CLIENT]
+    res[CLIENT] ??= this.exchange.cookies.client
+    this.exchange.cookies.client = res[CLIENT]
   }
 
   /** Whether a further call may join. Afterwards it finds the session by the cookies of this one. */
@@ -45,7 +45,7 @@ export class NextExchange extends FetchExchange {
   /** A cookie in the jar makes Next.js render the page again, which may call the action again. So an action that only reads avoids it. */
   sendFromAction(jar: CookieJar, cookies: readonly string[]): void {
     const res = this.nodeResponse
-    if (this.writes.hasWritten) setCookies(jar, cookies)
+    if (this.exchange.writes.hasWritten) setCookies(jar, cookies)
     else if (res !== undefined) beforeHeaders(res, args => addCookies(res, args, withoutSet(cookies, res)))
   }
 
