@@ -13,6 +13,8 @@ import type { ResolvedClusterOptions } from './cluster-options.js'
 
 /** While requests keep the process busy, messages of the other members get so much extra time. Late timers would show the load too late. */
 const EXTRA_MS = 100
+/** Noting a finished response reads three clocks. A stall takes far longer than this, so the responses in between need no note. */
+const PROGRESS_MS = 5
 const REQUEST_STARTED = 'http.server.request.start'
 const RESPONSE_FINISHED = 'http.server.response.finish'
 
@@ -73,7 +75,10 @@ export function watchOverload(
   const stalls = new StallCause(clock, options, () => sessions.fresh)
   ofProcess.isRequired ||= requestQueue === true
   sessions.memberLoad = { queue, stalls }
-  const progress = (): void => void stalls.progress()
+  let progressMs = 0
+  const progress = (): void => {
+    if (clock.monotonic() - progressMs > PROGRESS_MS) progressMs = stalls.progress()
+  }
   const scheduler = Scheduler.of(clock)
   const arrive = (message: unknown): void => {
     if (queue?.arrive((message as { request: IncomingMessage }).request) === true) scheduler.allowExtra(EXTRA_MS)

@@ -58,6 +58,8 @@ interface Turn {
   otherMs?: number
   arrived: number
   served: number
+  /** See {@link RequestQueue.beforeNextRead}. Undefined if sockets are read again before the first request is released. */
+  readonly pauses: (() => void)[] | undefined
 }
 
 /**
@@ -70,6 +72,7 @@ export class RequestQueue {
   readonly #lanes = LANES.map(() => new QueueMap<() => void, number>())
   /** The lane that is being served, and for how long it has been. */
   #current = { at: 0, usedMs: 0 }
+  #waiting = 0
   #turn: Turn | undefined
   /** How many requests the next turn can serve. */
   #callbacks = SPARE_CALLBACKS
@@ -83,6 +86,8 @@ export class RequestQueue {
   #tick: Tick | undefined
   /** Tells apart requests that continue in one tick, as after pipelined replies. It slows promises, so it is on only in a peak. */
   readonly #context = new AsyncLocalStorage<object>()
+  /** Whether a caller has needed the context. Our own middleware knows its request. */
+  #usesContext = false
   #released: IncomingMessage | undefined
   /** When the request that is running now was released. */
   #releasedAtMs: number | undefined
@@ -112,6 +117,7 @@ export class RequestQueue {
     this.#beginTick({ arriving: request })
     this.#requestAtMs = nowMs
     const isEngaged = this.#isEngaged(nowMs)
+    if (!this.#usesContext) return isEngaged
     if (isEngaged) this.#context.enterWith({})
     else this.#context.disable()
     return isEngaged
@@ -141,9 +147,11 @@ export class RequestQueue {
     if (lane.size >= LANE_MAX) releaseOldest(lane)
     const turn = this.#turn ?? this.#beginTurn(nowMs, this.#callbacks)
     turn.arrived++
+    this.#waiting++
     let resume = request && (!mayDrop || hasUnreadBody(request)) ? pauseConnection(request) : undefined
     const wait = new Promise<void>(resolve => {
       const release = (): void => {
+        this.#waiting--
         this.#released = request
         resolve(resume?.())
         // A lane's discarded hash tables keep this function until a major garbage collection, so it must not keep the request.
@@ -154,9 +162,27 @@ export class RequestQueue {
     return traceWait('queue', wait)
   }
 
+  /**
+   * Call it after {@link enter}. A request that is released before the next sockets are read cannot miss a hang-up, and most are. So
+   * `pause` is called only if requests outlast the turn, and it must do nothing if its own has left.
+   */
+  beforeNextRead(request: IncomingMessage | undefined, pause: () => void): void {
+    const pauses = request === this.arriving ? this.#turn?.pauses : undefined
+    // The socket remembers the address, which the operating system forgets if the client resets the connection.
+    void request?.socket?.remoteAddress
+    if (pauses === undefined) pause()
+    else pauses.push(pause)
+  }
+
   /** As {@link enter}, for a store's call. A request's calls of one tick continue in one tick, because DataLoader batches by it. */
-  enterTogether(name: Lane, request?: IncomingMessage, tick: Tick | undefined = this.#tick): Promise<void> | undefined {
-    const caller = this.#context.getStore()
+  enterTogether(
+    name: Lane,
+    request?: IncomingMessage,
+    tick: Tick | undefined = this.#tick,
+    known?: object,
+  ): Promise<void> | undefined {
+    this.#usesContext ||= known === undefined
+    const caller = known ?? this.#context.getStore()
     if (tick?.waits?.has(caller)) return tick.waits.get(caller)
     const wait = this.enter(name, request)
     if (wait === undefined) return undefined
@@ -166,14 +192,15 @@ export class RequestQueue {
   }
 
   /** Holds back the result of a store's call. The call itself is not delayed, so calls take effect in their order. */
-  hold<T>(name: Lane, result: T | Promise<T>): T | Promise<T> {
+  hold<T>(name: Lane, result: T | Promise<T>, caller?: object): T | Promise<T> {
+    this.#usesContext ||= caller === undefined
     if (!(result instanceof Promise)) return this.enterTogether(name)?.then(() => result) ?? result
     const lane = this.isServing || name === 'resumed' ? 'resumed' : this.arriving ? 'new' : name
     const [request, tick, resume] = [this.request, this.#tick ?? this.#beginTick({}), this.keepPaused()]
     // A page that only writes may have rendered before this call.
     this.#engageIfBusy(this.#deps.clock.monotonic())
     if (resume !== undefined) result.then(resume, resume)
-    return result.then(value => this.enterTogether(lane, request, tick)?.then(() => value) ?? value)
+    return result.then(value => this.enterTogether(lane, request, tick, caller)?.then(() => value) ?? value)
   }
 
   /** Call it if a request goes on to wait for another process. If it has just been released, its client may have hung up long ago. */
@@ -192,16 +219,12 @@ export class RequestQueue {
     return true
   }
 
-  get #isEmpty(): boolean {
-    return this.#lanes.every(lane => lane.size === 0)
-  }
-
   get #isOverloaded(): boolean {
     return this.#backlogMs >= OVERLOADED.afterMs
   }
 
   #isEngaged(nowMs: number): boolean {
-    return nowMs < this.#engagedUntilMs || (this.#turn !== undefined && !this.#isEmpty)
+    return nowMs < this.#engagedUntilMs || (this.#turn !== undefined && this.#waiting > 0)
   }
 
   /** Returns whether the queue is engaged now. */
@@ -240,7 +263,7 @@ export class RequestQueue {
    */
   #beginTurn(beganMs: number, callbacks: number, yieldsFirst = false): Turn {
     const { clock } = this.#deps
-    const turn = { beganMs, arrived: 0, served: 0 }
+    const turn = { beganMs, arrived: 0, served: 0, pauses: yieldsFirst ? undefined : [] }
     const serve = (): void => this.#serve(turn)
     const schedule = (): void => {
       for (let left = callbacks; left > 0; left--) clock.soon(serve)
@@ -253,12 +276,13 @@ export class RequestQueue {
   }
 
   #serve(turn: Turn): void {
+    if (this.#waiting === 0 && !this.isServing && turn.otherMs !== undefined) return
     const nowMs = this.#endService()
     const otherMs = (turn.otherMs ??= nowMs - turn.beganMs)
     const sliceMs = this.#isOverloaded ? SHORT_TURN_MS : LONG_TURN_MS - otherMs
     // Work that bypasses the queue must not starve it, so the queue gets as much time.
     const untilMs = turn.beganMs + otherMs + Math.max(sliceMs, Math.min(otherMs, LONG_TURN_MS))
-    if (nowMs >= untilMs || this.#isEmpty) return
+    if (nowMs >= untilMs || this.#waiting === 0) return
     while (this.#current.usedMs >= LANE_MS || this.#lanes[this.#current.at]!.size === 0)
       this.#current = { at: (this.#current.at + 1) % LANES.length, usedMs: 0 }
     turn.served++
@@ -274,7 +298,8 @@ export class RequestQueue {
     return nowMs
   }
 
-  #endTurn({ beganMs, otherMs = 0, arrived, served }: Turn): void {
+  #endTurn({ beganMs, otherMs = 0, arrived, served, pauses = [] }: Turn): void {
+    if (this.#waiting > 0) for (const pause of pauses) pause()
     const nowMs = this.#endService()
     const turnMs = nowMs - beganMs
     const isWaitLong = this.waitMs >= OVERLOADED.waitMs
@@ -282,7 +307,7 @@ export class RequestQueue {
     if ((isWaitLong || turnMs >= BUSY_TURN_MS) && !this.engage() && turnMs >= LONG_TURN_MS) this.#deps.prevented()
     this.#turn = undefined
     this.#callbacks = 2 * served + SPARE_CALLBACKS
-    if (!this.#isEmpty) this.#beginTurn(nowMs, this.#callbacks, otherMs < turnMs / 4)
+    if (this.#waiting > 0) this.#beginTurn(nowMs, this.#callbacks, otherMs < turnMs / 4)
     if (this.#isOverloaded && nowMs - this.#longWaitAtMs < RECENT_MS) return
     if (this.#isOverloaded || !isWaitLong) this.#backlogMs = 0
     // While few requests arrive, the application may be shedding the others. A pause counts as one turn.

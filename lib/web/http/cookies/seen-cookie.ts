@@ -123,6 +123,7 @@ export class SeenCookie {
   read(header: string | undefined): SeenCookies {
     if (header === undefined || !header.includes(this.#name)) return NONE_SEEN
     const seats = this.find(header).map(({ seat, value }) => ({ seat, value, tokens: this.tokens(value) }))
+    if (!header.includes('.id=')) return { seats, decisive: undefined }
     const aside = cookieIn(header, this.#decisivePrefixes[1])
     const value = unescapeSql(aside ?? cookieIn(header, this.#decisivePrefixes[0]) ?? '')
     if (!DECISIVE_VALUE.test(value)) return { seats, decisive: undefined }

@@ -38,7 +38,7 @@ export interface Admitted {
   /** How that load waits for them. */
   readonly wait?: WriteWait
   /** Whether it runs even if its client has hung up. A logout must not get lost because it has waited in the request queue. */
-  readonly outlivesClient?: true
+  readonly outlivesClient?: boolean
 }
 
 /** The request has no session. */

@@ -3,6 +3,7 @@ import { SessionUnavailableError } from '../../../../base/errors.js'
 import type { RequestQueue } from '../../../../base/load/request-queue.js'
 import { pauseConnection } from '../../../../base/load/waiting-request.js'
 import { NodeClock, steadyMs } from '../../../../base/runtime/node-clock.js'
+import type { Timer } from '../../../../base/runtime/runtime.js'
 import type { EndTrace } from '../../../../base/trace.js'
 import type { WriteWait } from '../../../../sessions/contract/session-backend.js'
 import { traceLoad } from '../../../../sessions/session/diagnostics.js'
@@ -58,28 +59,43 @@ export class RequestWaits {
   /** Returns no promise if there is nothing to wait for. Never rejects. */
   admit(client: Client): Admission | Promise<Admission> {
     const endTrace = traceLoad(this.#deps.loader === 'gate' ? 'middleware' : 'routeCookie')
-    const turn = this.#queue?.enter('session', nodeRequestOf(client), true)
-    const admission = turn === undefined ? this.#admitInTurn(client) : this.#admitAfter(turn, client)
+    const request = nodeRequestOf(client)
+    const turn = this.#queue?.enter('session', request, true)
+    const admission = turn === undefined ? this.#admitInTurn(client) : this.#admitAfter(turn, client, request)
     if (endTrace !== undefined) endWith(admission, endTrace)
     return admission
   }
 
-  async #admitAfter(turn: Promise<void>, client: Client): Promise<Admission> {
-    const request = nodeRequestOf(client)
+  #admitAfter(turn: Promise<void>, client: Client, request: IncomingMessage | undefined): Promise<Admission> {
     const mayBeDropped = request !== undefined && (client.method === 'GET' || client.method === 'HEAD')
     // With a cookie, it may be a logout.
     let matters = !mayBeDropped || client.header('cookie') !== undefined
-    const resume = matters ? pauseConnection(request ?? this.#queue?.arriving) : undefined
-    const giveUp = (): void => {
-      matters = false
-      resume?.()
+    let unpaused = matters ? (request ?? this.#queue?.arriving) : undefined
+    let resume: (() => void) | undefined
+    let timer: Timer | undefined
+    const pause = (): void => {
+      if (unpaused === undefined) return
+      resume = pauseConnection(unpaused)
+      unpaused = undefined
+      if (!mayBeDropped) return
+      timer = clock.setTimer(ABANDONED_MS, () => {
+        matters = false
+        resume?.()
+      })
     }
-    const timer = matters && mayBeDropped ? clock.setTimer(ABANDONED_MS, giveUp) : undefined
-    await turn
-    const admission = await this.#admitInTurn(client)
-    timer?.cancel()
-    resume?.()
-    return admission.kind === 'proceed' && matters ? { outlivesClient: true, ...admission } : admission
+    const done = (admission: Admission): Admission => {
+      unpaused = undefined
+      timer?.cancel()
+      resume?.()
+      return admission.kind === 'proceed' && matters ? { ...admission, outlivesClient: true } : admission
+    }
+    this.#queue?.beforeNextRead(unpaused, pause)
+    return turn.then(() => {
+      const admission = this.#admitInTurn(client)
+      if (!(admission instanceof Promise)) return done(admission)
+      pause()
+      return admission.then(done)
+    })
   }
 
   #admitInTurn(client: Client): Admission | Promise<Admission> {
@@ -105,7 +121,8 @@ export class RequestWaits {
     const unseen = readYourWrites?.unseen(seen)
     const isComplete = unseen === undefined && readYourWrites?.awaited(seen) === undefined
     if (!isComplete || sessions.manager.whenFresh() !== undefined) return this.#catchUp(client, seen, unseen)
-    if (sessions.hasAllLocally) return { kind: 'proceed', unseen: ALL_SEEN, isStale: false, seen }
+    if (sessions.hasAllLocally)
+      return { kind: 'proceed', unseen: ALL_SEEN, isStale: false, seen, outlivesClient: false }
     return this.#load(client, seen, PROCEED)
   }
 

@@ -186,7 +186,9 @@ export class SessionMethods<R> implements FacadeOwner {
 
   inTurn<T>(result: T): T {
     const queue = this.gate.sessions.manager.memberLoad?.queue
-    return queue !== undefined && result instanceof Promise ? (ignorable(queue.hold('resumed', result)) as T) : result
+    return queue !== undefined && result instanceof Promise
+      ? (ignorable(queue.hold('resumed', result, this)) as T)
+      : result
   }
 
   /** See {@link RequestSession.save}. Writes at once, unless the member is still catching up after a pause of the process. */
