@@ -104,11 +104,8 @@ export function checkArguments(request: Request, handler: unknown): void {
 
 /** Calls the application's function with the session. */
 export function runWork<T>(carrier: FetchCarrier | undefined, work: SessionWork<T>): T | Promise<T> {
-  const context = {
-    get session() {
-      return carrier?.methods.facade as RequestSession
-    },
-  }
+  const context = { session: carrier?.methods.facade as RequestSession }
+  carrier?.onReplaced.push(facade => (context.session = facade as RequestSession))
   return work(context.session, context)
 }
 

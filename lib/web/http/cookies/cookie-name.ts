@@ -28,9 +28,8 @@ export type CookieTest = (value: string) => boolean
 
 /** The names of the cookies that pass the test. */
 export function namesWith(cookies: object | null | undefined, test: CookieTest): string[] {
-  return Object.entries(cookies ?? {}).flatMap(([name, value]) =>
-    typeof value === 'string' && test(value) ? name : [],
-  )
+  const all = (cookies ?? {}) as Record<string, unknown>
+  return Object.keys(all).filter(name => typeof all[name] === 'string' && test(all[name]))
 }
 
 /** Whether all cookies that pass the test may open the session. A store cannot know which of them its library has read. */

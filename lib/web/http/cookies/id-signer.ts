@@ -1,4 +1,4 @@
-import type { CipherKey } from 'node:crypto'
+import { type CipherKey, createSecretKey } from 'node:crypto'
 import { sign, unsign } from 'cookie-signature'
 
 /** Signs session ids with one secret. */
@@ -9,7 +9,9 @@ export interface IdSigner {
 }
 
 /** Signs as express-session does. `prefix`: the start of all ids, which cookies leave out. */
-export function idSigner(secret: CipherKey, prefix = ''): IdSigner {
+export function idSigner(key: CipherKey, prefix = ''): IdSigner {
+  // Node would convert a string for each signature.
+  const secret = typeof key === 'string' ? createSecretKey(key, 'utf8') : key
   return {
     sign: id => sign(id.slice(prefix.length), secret),
     verify(signed) {

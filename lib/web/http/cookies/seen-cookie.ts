@@ -1,7 +1,5 @@
 import { Buffer } from 'node:buffer'
-import { createHmac, timingSafeEqual } from 'node:crypto'
-import { LRUCache } from 'lru-cache'
-import { upTo } from '../../../base/collections/up-to.js'
+import { createHmac, createSecretKey, type KeyObject, timingSafeEqual } from 'node:crypto'
 import { unescapeSql } from '../../../base/firewall-patterns.js'
 import { copied } from '../../../channel/wire/text.js'
 import { digestOf } from '../../../sessions/session/ids/history-table.js'
@@ -69,9 +67,9 @@ export class SeenCookie {
   readonly #tag: string
   readonly #name: string
   readonly #purpose: string
-  readonly #secrets: readonly string[]
-  /** If sessions must be loaded, a client's values are checked in each of its requests. */
-  readonly #verified = new LRUCache<string, true>(upTo(VERIFIED_MAX))
+  readonly #secrets: readonly KeyObject[]
+  /** Values that were signed or verified here. A client's next write checks its value, and so does each load of its session. */
+  readonly #verified = new Set<string>()
 
   /** The first secret signs, all verify. The signature is good for this `session` cookie only. */
   constructor(name: string, secrets: readonly string[], session: string) {
@@ -84,7 +82,7 @@ export class SeenCookie {
     this.#decisivePrefixes = [`${name}.id=`, `${aside}.id=`]
     this.#name = name
     this.#purpose = `${name}~${session}~`
-    this.#secrets = secrets
+    this.#secrets = secrets.map(one => createSecretKey(one, 'utf8'))
   }
 
   /** All of these cookies in a `Cookie` header; of the first sixteen if there are more. */
@@ -142,30 +140,36 @@ export class SeenCookie {
 
   /** Whether the value is signed with one of the secrets. */
   isOurs(value: string): boolean {
-    if (this.#verified.get(value)) return true
     const isOurs = this.isSigned(value)
-    if (isOurs) this.#verified.set(copied(value), true)
+    if (isOurs && !this.#verified.has(value)) this.#remember(copied(value))
     return isOurs
   }
 
   /** As {@link isOurs}, for a value that will not come again. */
   isSigned(value: string): boolean {
+    if (this.#verified.has(value)) return true
     const end = value.lastIndexOf('~')
-    const mac = Buffer.from(value.slice(end + 1))
-    const tokens = value.slice(0, end)
-    return (
-      mac.length === MAC_LENGTH && this.#secrets.some(one => timingSafeEqual(mac, Buffer.from(this.#sign(tokens, one))))
-    )
+    const [tokens, mac] = [value.slice(0, end), Buffer.from(value.slice(end + 1))]
+    const isSigner = (secret: KeyObject): boolean => timingSafeEqual(mac, Buffer.from(this.#sign(tokens, secret)))
+    return mac.length === MAC_LENGTH && this.#secrets.some(isSigner)
   }
 
   /** The signed value for these tokens, oldest first. If there are more than {@link TOKENS_MAX}, the newest count. */
   value(tokens: readonly string[]): string {
     const text = tokens.slice(-TOKENS_MAX).join('~')
-    return `${text}~${this.#sign(text, this.#secrets[0] as string)}`
+    // The result of `join` has memory of its own. A token can be a part of a `Cookie` header, and would keep all of it.
+    return this.#remember([text, this.#sign(text, this.#secrets[0] as KeyObject)].join('~'))
   }
 
-  #sign(tokens: string, secret: string): string {
+  #remember(value: string): string {
+    if (this.#verified.size === VERIFIED_MAX) this.#verified.clear()
+    this.#verified.add(value)
+    return value
+  }
+
+  #sign(tokens: string, secret: KeyObject): string {
     const hmac = createHmac('sha256', secret).update(this.#purpose + tokens)
-    return hmac.digest().toString('base64url', 0, MAC_BYTES)
+    // As a Buffer, the digest would need memory outside the pool.
+    return Buffer.from(hmac.digest('binary'), 'binary').toString('base64url', 0, MAC_BYTES)
   }
 }

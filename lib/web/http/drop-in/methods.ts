@@ -58,8 +58,7 @@ export class ExpressMethods extends SessionMethods<IncomingMessage> implements S
   }
 
   makeCookie(session: Session, attributes?: object): Cookie {
-    if (attributes === undefined)
-      return this.gate.cookieOf(session, this.exchange.carrier, session.isNew ? 0 : this.#idleMs)
+    if (attributes === undefined) return this.gate.cookieOf(session, this.carrier, session.isNew ? 0 : this.#idleMs)
     return attributes instanceof Cookie ? attributes : new Cookie(this.gate.sessions.manager, attributes)
   }
 
@@ -68,7 +67,7 @@ export class ExpressMethods extends SessionMethods<IncomingMessage> implements S
   }
 
   running(sid: string): SessionHandle | undefined {
-    return sid === this.sessionID && !this.exchange.carrier.isOver ? this.#handle : undefined
+    return sid === this.sessionID && !this.carrier.isOver ? this.#handle : undefined
   }
 
   handleOf({ id }: Session): SessionHandle | undefined {
@@ -76,14 +75,14 @@ export class ExpressMethods extends SessionMethods<IncomingMessage> implements S
   }
 
   perform(method: 'save' | 'reload' | 'destroy' | 'regenerate', handle: SessionHandle): unknown {
+    const { exchange } = this
     if (method === 'save') return this.inTurn(this.#save(handle))
     if (method === 'regenerate')
-      return this.#afterDelete(this.exchange.current, () => void this.regenerate(this.exchange.current, {}))
+      return this.#afterDelete(exchange.current, () => void this.regenerate(exchange.current, {}))
     // After `reload` the application may still hold the earlier object.
-    const shown = (): Session =>
-      handle.session.id === this.exchange.current.id ? this.exchange.current : handle.session
+    const shown = (): Session => (handle.session.id === exchange.current.id ? exchange.current : handle.session)
     if (method === 'destroy') {
-      if (this.#migration !== undefined && shown() === this.exchange.current) delete this.request.session
+      if (this.#migration !== undefined && shown() === exchange.current) delete this.request.session
       return this.#afterDelete(handle.session, () => this.inTurn(this.destroy(shown())))
     }
     return this.reload(shown()).catch(cause => {
@@ -119,7 +118,7 @@ export class ExpressMethods extends SessionMethods<IncomingMessage> implements S
   }
 
   override regenerate(old: Session, options: RegenerateOptions): RequestSession {
-    this.gate.chooseCookie(this.exchange.carrier)
+    this.gate.chooseCookie(this.carrier)
     this.#isRegenerated = true
     return super.regenerate(old, options)
   }
@@ -135,11 +134,8 @@ export class ExpressMethods extends SessionMethods<IncomingMessage> implements S
   }
 
   protected override beforeLogin(session: Session, keepsCookie: boolean): void {
-    this.gate.chooseCookie(this.exchange.carrier)
-    this.gate.keepCookie(
-      session,
-      keepsCookie ? this.#handle.cookie : this.gate.cookieOf(session, this.exchange.carrier),
-    )
+    this.gate.chooseCookie(this.carrier)
+    this.gate.keepCookie(session, keepsCookie ? this.#handle.cookie : this.gate.cookieOf(session, this.carrier))
   }
 
   /** `req.session` still shows a session that has ended. So the rest of the request gets an empty one. */
@@ -220,6 +216,6 @@ export class ExpressMethods extends SessionMethods<IncomingMessage> implements S
     if (!this.request.session) return 'none'
     if (session.isInvalidated && this.#expired !== undefined) return { deletion: this.#expired }
     const change = this.#change ?? (session.writtenBytes > 0 ? 'data' : undefined)
-    return this.gate.wishAfter(session, change)
+    return this.gate.wishFor(session, this.cookies.sent, this.carrier, change)
   }
 }

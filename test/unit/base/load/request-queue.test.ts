@@ -277,3 +277,32 @@ test('a lane holds at most 10,000 requests', async t => {
   await settled()
   t.deepEqual(released, [0, 1, 2])
 })
+
+for (const [title, ahead, order] of [
+  ['is not paused if it is released in the turn that has read it', 0, ['served']],
+  ['is paused at the end of a turn that it outlasts', 40, ['paused', 'served']],
+] as const) {
+  test(`a request ${title}`, async t => {
+    const loop = new Loop()
+    const seen: string[] = []
+    loop.queue.engage()
+    loop.input.push(...Array.from({ length: ahead }, () => () => loop.page()), () => {
+      void loop.page().then(() => seen.push('served'))
+      loop.queue.beforeNextRead(loop.queue.arriving, () => seen.push('paused'))
+      t.deepEqual(seen, [])
+    })
+    await loop.run(1)
+    t.deepEqual(seen, order.slice(0, 1))
+    await loop.run(1_000)
+    t.deepEqual(seen, [...order])
+  })
+}
+
+test('a request that was not just read is paused at once, because sockets can be read before its release', t => {
+  const { queue } = new Loop()
+  const [request, pause] = [new IncomingMessage(new Socket()), sinon.fake()]
+  queue.engage()
+  void queue.enter('session', request, true)
+  queue.beforeNextRead(request, pause)
+  t.is(pause.callCount, 1)
+})

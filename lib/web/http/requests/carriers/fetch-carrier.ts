@@ -134,13 +134,15 @@ export class FetchCarrier<R = Request> implements Carrier<R> {
 
   /** {@link finish} for a response. Returns it with the cookies, or a refusal in its place. */
   async complete(response: Response): Promise<Response> {
-    const isComplete = isFixed(response) ? isPlainText(response) : response.body === null
+    const isText = isPlainText(response)
+    const isFixed = isText || hasFixedBody(response)
+    const isComplete = isFixed ? isText : response.body === null
     const cookies = await this.finish(isComplete ? 'end' : 'body')
     const refusal = this.exchange.refusal(response.status)
     if (refusal !== undefined) return this.withCookies(responseOf(refusal, response), cookies)
     // Nobody can construct a copy of a network error or of an upgrade.
     if (response.status < 200) return response
-    const body = isFixed(response) || this.exchange.isClosed ? null : response.body
+    const body = isFixed || this.exchange.isClosed ? null : response.body
     const inner = this.#innerCookies(response)
     if (body === null && cookies.length === 0 && inner === undefined) return response
     if (inner !== undefined) {
@@ -261,13 +263,8 @@ function afterCacheHeaders(headers: Headers, check: () => void): void {
 }
 
 /** Whether a body is passed on untouched. Bun chooses a missing type by the body, and could not do so for a stream. */
-function isFixed(response: Response): boolean {
-  const { headers } = response
-  return (
-    headers.has('content-length') ||
-    ('bun' in process.versions && !headers.has('content-type')) ||
-    isPlainText(response)
-  )
+function hasFixedBody({ headers }: Response): boolean {
+  return headers.has('content-length') || ('bun' in process.versions && !headers.has('content-type'))
 }
 
 /** `@hono/node-server` keeps a string as it is, and sends it with its length. Reading `body` would turn it into a stream. */

@@ -23,7 +23,7 @@ import { principalIn } from '../commit/derived-logins.js'
 import type { RequestWrites } from '../commit/request-writes.js'
 import { findTimedOut } from '../http-sessions.js'
 import type { ResponseCookies } from '../respond/response-cookies.js'
-import { type SessionExchange, tooLate } from '../session-exchange.js'
+import { type Carrier, type SessionExchange, tooLate } from '../session-exchange.js'
 import type { SessionGate } from '../session-gate.js'
 import { attributesOf } from './kept-attributes.js'
 import { type OwnCookie, ownCookie } from './own-cookie.js'
@@ -41,6 +41,7 @@ import {
 /** Makes `req.session`, and carries out those of its methods that need the request. */
 export class SessionMethods<R> implements FacadeOwner {
   readonly exchange: SessionExchange<R>
+  protected readonly carrier: Carrier<R>
   protected readonly gate: SessionGate<R>
   protected readonly writes: RequestWrites
   protected readonly cookies: ResponseCookies<R>
@@ -49,6 +50,7 @@ export class SessionMethods<R> implements FacadeOwner {
 
   constructor(exchange: SessionExchange<R>) {
     this.exchange = exchange
+    this.carrier = exchange.carrier
     this.gate = exchange.gate
     this.writes = exchange.writes
     this.cookies = exchange.cookies
@@ -67,7 +69,7 @@ export class SessionMethods<R> implements FacadeOwner {
 
   /** Called if the application has to see another session object, or none. */
   protected facadeReplaced(facade: RequestSession | undefined): void {
-    this.exchange.carrier.facadeReplaced?.(facade)
+    this.carrier.facadeReplaced?.(facade)
   }
 
   invalidate(): void {
@@ -111,7 +113,7 @@ export class SessionMethods<R> implements FacadeOwner {
     lifetime: 'new' | 'renewed' | 'continued',
   ): Session {
     const { gate } = this
-    const session = gate.create(this.exchange.view, this.exchange.carrier.request, attributes, this.cookies.sent.id)
+    const session = gate.create(this.exchange.view, this.carrier.request, attributes, this.cookies.sent.id)
     if (old.key !== undefined) session.isSuccessor = true
     if (lifetime === 'new' || session.isReadOnly) return session
     if (lifetime === 'continued') continueLifetime(session, old, gate.sessions.manager.clusterMs())
@@ -137,7 +139,7 @@ export class SessionMethods<R> implements FacadeOwner {
   }
 
   changed(): void {
-    this.exchange.carrier.changed?.()
+    this.carrier.changed?.()
   }
 
   destroy(session: Session): Promise<unknown> | undefined {
@@ -161,13 +163,8 @@ export class SessionMethods<R> implements FacadeOwner {
 
   cookieOf(session: Session): OwnCookie {
     const { cookie, sessions } = this.gate
-    return ownCookie({
-      session,
-      options: cookie.options,
-      client: this.exchange.carrier,
-      sessions,
-      now: () => sessions.manager.wallMs(),
-    })
+    const now = (): number => sessions.manager.wallMs()
+    return ownCookie({ session, options: cookie.options, client: this.carrier, sessions, now })
   }
 
   #replace(old: Session, session: Session): RequestSession {
@@ -202,7 +199,7 @@ export class SessionMethods<R> implements FacadeOwner {
     })
     // If the response is still to come, its commit fails with the same error and reports it.
     saved.catch(error => {
-      if (isLast && !(error instanceof SendError)) gate.report(error, this.exchange.carrier.request)
+      if (isLast && !(error instanceof SendError)) gate.report(error, this.carrier.request)
     })
     return saved
   }
@@ -214,7 +211,7 @@ export class SessionMethods<R> implements FacadeOwner {
     const keepsAll = keep === undefined ? !this.#isOfOtherUser(session, principal) : keep === true
     const names = keepsAll ? undefined : (listIn(keep) ?? [])
     const keepsId = options.keepId === true && names === undefined
-    if (this.exchange.carrier.areHeadersSent && (!keepsId || session.key === undefined)) return this.#refuseNewId()
+    if (this.carrier.areHeadersSent && (!keepsId || session.key === undefined)) return this.#refuseNewId()
     this.exchange.mustStore = true
     this.#endAfterSentId(session, principal)
     const succeeded = (): void => {
@@ -260,18 +257,17 @@ export class SessionMethods<R> implements FacadeOwner {
     names: readonly string[] | undefined,
     terms: LoginTerms,
   ): Promise<SendReceipt> {
-    const { cookies } = this
-    const { view } = this.exchange
+    const { cookies, exchange } = this
     const { sessions } = this.gate
     const { history } = sessions.manager
     const id = cookies.isRenewed ? undefined : cookies.sent.id
     const call = [principal, names, terms.roles]
     return new ReplacingLogin({
-      ...{ old, principal, names, terms, sessions, view },
+      ...{ old, principal, names, terms, sessions, view: exchange.view },
       users: this.gate.users,
       repeats: id ? new RepeatedLogins(history, id, call, cookies.client.sinceMs) : undefined,
       isThere: session => this.#isThere(session),
-      maySwitch: () => this.exchange.stage === 'open' && !this.exchange.carrier.areHeadersSent,
+      maySwitch: () => exchange.stage === 'open' && !this.carrier.areHeadersSent,
       create: attributes => {
         const session = this.#successorOf(old, attributes, terms.keepsDeadline === true ? 'continued' : 'renewed')
         this.beforeLogin(session, names === undefined)
@@ -379,7 +375,7 @@ export class SessionMethods<R> implements FacadeOwner {
   }
 
   changeId(session: Session): Promise<SendReceipt> | undefined {
-    if (this.exchange.carrier.areHeadersSent && session.key !== undefined) return this.#refuseNewId()
+    if (this.carrier.areHeadersSent && session.key !== undefined) return this.#refuseNewId()
     if (!this.cookies.isRenewed) this.cookies.hasKeptNothing = session.key === undefined
     this.cookies.renew(session)
     if (!this.gate.sessions.isOvertaken(session)) return this.#followed(this.rename(session))

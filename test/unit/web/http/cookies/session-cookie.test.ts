@@ -89,3 +89,19 @@ test('Expires says the same as Max-Age', t => {
   t.notRegex(cookie.issue('a', false, '', Infinity, null), /Max-Age|Expires/)
   t.regex(cookie.issue('a', false, '', Infinity, Infinity), /; Expires=\w+, \d\d \w+ \d{4} /)
 })
+
+test('a renewal has the signature of the first secret, whichever cookie the client has sent', t => {
+  const cookie = new SessionCookie('sid', ['new', 'old'])
+  for (const value of [sign('a', 'new'), sign('a', 'old'), sign('a', 'other'), sign('b', 'new'), 'a.b']) {
+    const sent = cookie.read(`sid=${encodeURIComponent(`s:${value}`)}; route=n1`, 'route')
+    t.is(cookie.value('a', '', sent), `s:${sign('a', 'new')}`, value)
+  }
+})
+
+test('cookies are read rightly beyond the number that is remembered', t => {
+  const cookie = new SessionCookie('sid', 'secret')
+  const ids = Array.from({ length: 10_100 }, (_, id) => `${id}`)
+  const isRight = (id: string): boolean =>
+    idIn(cookie, `s:${sign(id, 'secret')}`) === id && idIn(cookie, `s:${id}.wrong`) === undefined
+  t.true([...ids, ...ids.slice(-10), '0'].every(isRight))
+})
