@@ -47,7 +47,7 @@ export function kindOf(before: string | undefined, after: string | undefined): C
 /** `old`: a digest. Returns how many ids the client has got shortly after each other, without a login or logout. */
 export function noteChange(table: HistoryTable, old: string, change: CookieChange): number {
   const { kind, atMs, next } = change
-  const entry = table.edit(old)
+  const entry = table.edit(old, atMs)
   const { changes = [], series } = entry
   const dropped = changes.filter(one => one.kind === kind && !one.next === !next).at(-ALIKE_MAX)
   entry.changes = [...changes.filter(one => one !== dropped), change]

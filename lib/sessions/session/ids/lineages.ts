@@ -111,7 +111,7 @@ export class Lineages {
     if (fact[0] === 'replaced') table.noteReplaced(name)
     else if (fact[0] === 'gone') table.edit(name).hasEnded = true
     else if (fact[0] === 'ended') this.endHere(name)
-    else if (fact[0] === 'spared') table.edit(name).successors = undefined
+    else if (fact[0] === 'spared') table.setSuccessors(name, undefined)
     else if (fact[0] === 'loggedInAgain') table.edit(name).logins = latest(table.get(name)?.logins ?? [], [fact[2]])
     else if (fact[0] === 'loggedInAnew')
       noteLogin(table, name, {
@@ -144,12 +144,12 @@ export class Lineages {
 
   extend(lineage: string, { formerIds, principal, newIds, isRenamed }: Successors): void {
     const known = this.table.get(lineage)?.successors ?? NO_SUCCESSORS
-    this.table.edit(lineage).successors = {
+    this.table.setSuccessors(lineage, {
       formerIds: latest(known.formerIds, formerIds),
       principal: principal || known.principal,
       newIds: latest(known.newIds, newIds),
       isRenamed: known.isRenamed || isRenamed,
-    }
+    })
     for (const digest of formerIds) this.table.edit(digest).lineage = lineage
   }
 
@@ -177,7 +177,7 @@ export class Lineages {
 
   #endSuccessors(lineage: string, steps = IDS_MAX): void {
     const { newIds, isRenamed } = this.table.get(lineage)?.successors ?? NO_SUCCESSORS
-    this.table.edit(lineage).successors = undefined
+    this.table.setSuccessors(lineage, undefined)
     this.end(lineage)
     for (const id of newIds) isRenamed ? this.#endRenamed(id, steps) : this.#lookUp(id, false)
   }
@@ -206,7 +206,7 @@ export class Lineages {
       for (const key of this.sessions.keys(lineage)) this.#logOut(key)
       const known = this.table.get(lineage)?.successors
       if (known === undefined) continue
-      this.table.edit(lineage).successors = { ...known, newIds: [] }
+      this.table.setSuccessors(lineage, { ...known, newIds: [] })
       for (const id of known.newIds) this.#lookUp(id, false)
       // In a database, each new id begins another lineage, which a copy may continue.
       if (known.isRenamed && this.#deps.backend.topology.kind === 'external')
