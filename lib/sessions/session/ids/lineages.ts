@@ -190,12 +190,16 @@ export class Lineages {
 
   /** The work waits for the end of the turn, because a listener of the store must not write. */
   endHere(lineage: string): void {
-    if (this.#toEnd.size === 0) this.#deps.clock.soon(() => this.#endCopies())
+    const chain = new Set([lineage])
     // In a database, each new id begins a lineage that is named after it. A slow request can still hold the session under an earlier id.
-    for (let name: string | undefined = lineage; name !== undefined && !this.#toEnd.has(name);) {
-      this.table.edit(name).hasEnded = true
+    for (const name of chain) {
+      const entry = this.table.edit(name)
+      entry.hasEnded = true
+      chain.add(this.table.get(name.slice(name.indexOf('.') + 1))?.renamedFrom ?? name)
+      // Most lineages have no copy. One that arrives or is announced later leads here again.
+      if (entry.successors === undefined && this.sessions.count(name) === 0) continue
+      if (this.#toEnd.size === 0) this.#deps.clock.soon(() => this.#endCopies())
       this.#toEnd.add(name)
-      name = this.table.get(name.slice(name.indexOf('.') + 1))?.renamedFrom
     }
   }
 
