@@ -18,8 +18,7 @@ export class QueuedReads {
     if (first instanceof Promise) return this.#queue.hold('cache', first)
     const turn = this.#queue.enterTogether('cache')
     if (turn === undefined) return first
-    const reads = this.#waiting.get(key) ?? { count: 0 }
-    this.#waiting.set(key, reads)
+    const reads = this.#waiting.getOrInsert(key, { count: 0 })
     reads.count++
     return turn.then(() => {
       if (this.#waiting.get(key) !== reads) return first

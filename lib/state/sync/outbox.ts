@@ -21,9 +21,6 @@ export interface Acknowledgement {
   readonly timeoutMs: number
 }
 
-/** Gets the receipt of a write. */
-export type Settled = (receipt: SendReceipt) => void
-
 interface OutboxDeps {
   readonly clock: Clock
   readonly link: Link
@@ -41,8 +38,8 @@ export class Outbox {
   readonly #batch: BatchedRun
   /** How much of the log a peer has got ahead of the others. */
   readonly #sentAhead = new Map<MemberId, number>()
-  #wanted: Acknowledgement | undefined
-  #waiting: Settled[] = []
+  /** Only if a write in the log wants a receipt. */
+  #expected: { readonly wanted: Acknowledgement; readonly receipt: PromiseWithResolvers<SendReceipt> } | undefined
   #isUrgent = false
   #timer: Timer | undefined
   #sentAtMs = -Infinity
@@ -66,12 +63,12 @@ export class Outbox {
   }
 
   /** Call it before a write that wants a receipt. `isRemoval`: it may use the reserved room of a full disk. */
-  expect(wanted: Acknowledgement, settled: Settled, isRemoval: boolean): void {
-    const known = this.#wanted ?? wanted
+  expect(wanted: Acknowledgement, isRemoval: boolean): Promise<SendReceipt> {
+    const known = this.#expected?.wanted ?? wanted
     if (known.ack !== wanted.ack || known.copies !== wanted.copies || known.timeoutMs !== wanted.timeoutMs) this.flush()
-    this.#wanted = wanted
-    this.#waiting.push(settled)
     this.#isUrgent ||= isRemoval
+    this.#expected ??= { wanted, receipt: Promise.withResolvers() }
+    return this.#expected.receipt.promise
   }
 
   /** Call it after a write. With 0, the log leaves as soon as the running code has returned. */
@@ -107,32 +104,29 @@ export class Outbox {
     this.#timer?.cancel()
     this.#timer = undefined
     if (log.length === 0) return
-    const wanted = this.#wanted
-    const waiting = this.#waiting
+    const expected = this.#expected
     const rows = log.since(0)
     const isJournaled = link.isClosed || journal(rows, this.#isUrgent)
-    const isForAll = wanted !== undefined || this.#sentAhead.size === 0
+    const isForAll = expected !== undefined || this.#sentAhead.size === 0
     if (!isForAll) for (const { member } of peers.all()) this.sendAhead(member.id)
     const bytes = isForAll ? encodeTableMessage({ kind: 'writes', rows }) : undefined
     log.clear()
     this.#sentAhead.clear()
-    this.#wanted = undefined
-    this.#waiting = []
+    this.#expected = undefined
     this.#isUrgent = false
     this.#sentAtMs = clock.recent()
     const number = ++this.#sent
     this.#deps.flushed()
     if (bytes === undefined) return
     const to = peers.receivers
-    if (wanted === undefined) return link.send(bytes, { to })
-    const { ack, timeoutMs } = wanted
+    if (expected === undefined) return link.send(bytes, { to })
+    const { ack, timeoutMs, copies: wanted } = expected.wanted
     const isClient = link.topic.local.isClient === true
-    const copies = isClient ? copiesOfClient(wanted.copies, to?.length ?? peers.members.size) : wanted.copies
+    const copies = isClient ? copiesOfClient(wanted, to?.length ?? peers.members.size) : wanted
     link.send(bytes, { to, ack, copies, timeoutMs }, receipt => {
       this.#settled = Math.max(this.#settled, number)
       // A restart could undo a write that is in no journal.
-      const result = isJournaled ? receipt : { ...receipt, outcome: 'unknown' as const }
-      for (const settled of waiting) settled(result)
+      expected.receipt.resolve(isJournaled ? receipt : { ...receipt, outcome: 'unknown' })
     })
   }
 }

@@ -26,8 +26,7 @@ export class EndTimes {
   add(row: number): void {
     const at = slotOf(this.#endOf(row))
     if (at === Infinity) return
-    const slot = this.#slots.get(at) ?? { first: row, size: 0 }
-    this.#slots.set(at, slot)
+    const slot = this.#slots.getOrInsert(at, { first: row, size: 0 })
     this.#next = Math.min(this.#next, at)
     slot.size++
     this.#circles.add(row, slot.first)

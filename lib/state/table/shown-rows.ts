@@ -5,6 +5,7 @@ import type { Rows } from './rows.js'
 
 /** The rows that reads can see, in the order of their expiry and of their eviction. It can drop all of them at once. */
 export class ShownRows {
+  ends: EndTimes
   /** Only if rows can be evicted. */
   order: EvictionOrder | undefined
   readonly #rows: Rows
@@ -12,11 +13,10 @@ export class ShownRows {
   readonly #generations = intColumn()
   #generation = 1
   #size = 0
-  #ends: EndTimes
 
   constructor(rows: Rows) {
     this.#rows = rows
-    this.#ends = this.#newEnds()
+    this.ends = this.#newEnds()
   }
 
   /** Includes rows whose time is over. */
@@ -34,7 +34,7 @@ export class ShownRows {
     this.#generations.set(row, hasValue ? this.#generation : 0)
     if (!hasValue) return
     this.#size++
-    this.#ends.add(row)
+    this.ends.add(row)
     this.order?.add(row)
   }
 
@@ -43,14 +43,14 @@ export class ShownRows {
     if (!this.has(row)) return
     this.#generations.set(row, 0)
     this.#size--
-    this.#ends.delete(row)
+    this.ends.delete(row)
     this.order?.delete(row)
   }
 
   clear(): void {
     this.#generation = (this.#generation % 2 ** 30) + 1
     this.#size = 0
-    this.#ends = this.#newEnds()
+    this.ends = this.#newEnds()
     this.order &&= new EvictionOrder(this.#rows)
   }
 
@@ -59,18 +59,6 @@ export class ShownRows {
     if (this.order !== undefined) return
     this.order = new EvictionOrder(this.#rows)
     for (let row = 0; row < this.#rows.top; row++) if (this.has(row)) this.order.add(row)
-  }
-
-  ended(nowMs: number): number | undefined {
-    return this.#ends.ended(nowMs)
-  }
-
-  hasEndWithin(nowMs: number, withinMs: number): boolean {
-    return this.#ends.hasEndWithin(nowMs, withinMs)
-  }
-
-  countEnded(nowMs: number): number {
-    return this.#ends.countEnded(nowMs)
   }
 
   #newEnds(): EndTimes {
