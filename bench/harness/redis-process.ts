@@ -8,7 +8,7 @@ import { freePort } from '../../examples/demo/free-port.js'
 const READY_WITHIN_MS = 5_000
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
-/** A Redis of our own on a free port of 127.0.0.1, which keeps nothing on disk. */
+/** A Redis of our own on a free port of 127.0.0.1, which keeps nothing on disk by default. */
 export class RedisProcess {
   readonly port: number
   readonly version: string
@@ -70,11 +70,23 @@ export class RedisProcess {
     return [...seconds].reduce((sum, [, part]) => sum + Number(part) * 1_000, 0)
   }
 
+  /** Turns `appendonly` on, and waits until the file is complete. As an argument, it would make Redis ignore its snapshot. */
+  async appendOnly(): Promise<void> {
+    await this.#command('CONFIG SET appendonly yes')
+    while (/aof_rewrite_(?:in_progress|scheduled):1/.test(await this.info('persistence'))) await delay(50)
+    if (!/aof_enabled:1.*aof_last_bgrewrite_status:ok/s.test(await this.info('persistence')))
+      throw new Error('Redis cannot write its append-only file')
+  }
+
   /** One short section of `INFO`. */
-  async info(section: string): Promise<string> {
+  info(section: string): Promise<string> {
+    return this.#command(`INFO ${section}`)
+  }
+
+  async #command(line: string): Promise<string> {
     const socket = connect(this.port, '127.0.0.1')
     try {
-      socket.write(`INFO ${section}\r\n`)
+      socket.write(`${line}\r\n`)
       const [answer] = await once(socket, 'data')
       return String(answer)
     } finally {

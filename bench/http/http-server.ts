@@ -1,3 +1,4 @@
+/** One server of the HTTP benches. It imports the package by its name, so it runs the bundles that are shipped. */
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
@@ -5,22 +6,22 @@ import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { getHeapSpaceStatistics } from 'node:v8'
 import express, { type Express, type Request, type RequestHandler } from 'express'
 import session, { type Store } from 'express-session'
 import type { Pool, PoolConfig } from 'pg'
 import { createClient } from 'redis'
-import { AdminService } from '../../lib/admin/index.js'
-import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
-import { postgresHome } from '../../lib/backends/postgres/index.js'
-import { redisHome } from '../../lib/backends/redis/index.js'
+import { type Cluster, createCluster, type SessionsOptions } from 'tribeline'
+import { AdminService } from 'tribeline/admin'
+import { diskStorage } from 'tribeline/disk'
+import { routeCookie, TribelineStore } from 'tribeline/express'
+import dropIn from 'tribeline/express-session'
+import { FastifySessionStore, fastifySession } from 'tribeline/fastify'
+import { type ClusterSessionOptions, clusterSession } from 'tribeline/http'
+import { postgresHome } from 'tribeline/postgres'
+import { redisHome } from 'tribeline/redis'
 import { keepNextTickFast } from '../../lib/base/runtime/next-tick.js'
 import { nextTurn } from '../../lib/base/runtime/node-clock.js'
-import { type Cluster, createCluster, type SessionsOptions } from '../../lib/index.js'
-import { clusterSession } from '../../lib/web/http/adapters/node.js'
-import { routeCookie, TribelineStore } from '../../lib/web/http/express.js'
-import dropIn from '../../lib/web/http/express-session.js'
-import { FastifySessionStore, fastifySession } from '../../lib/web/http/fastify.js'
-import type { ClusterSessionOptions } from '../../lib/web/http/requests/session-options.js'
 import { type LoopbackGroup, loopbackOptions } from '../harness/loopback.js'
 import { certificate } from '../harness/redis-process.js'
 import { attributesOf } from '../harness/sessions.js'
@@ -45,6 +46,8 @@ export interface HttpServerConfig {
   readonly redisPort: number
   readonly postgres?: PoolConfig
   readonly isRedisEncrypted?: boolean
+  /** Whether Redis and its replica have `appendonly`. */
+  readonly isRedisDurable?: boolean
   /** Whether Express gets the V8 workarounds that our middleware applies to it. */
   readonly isTuned?: boolean
   /** The duties that our middleware leaves out. */
@@ -71,6 +74,8 @@ export interface HttpServerOrders {
   populate(population: Population): Promise<string[]>
   drain(): Promise<void>
   residentBytes(): number
+  /** The size of the machine code that V8 has compiled. */
+  codeBytes(): number
   /** For the floor: returns the port for its peers. */
   listen(): Promise<number>
   dial(port: number): Promise<void>
@@ -118,6 +123,11 @@ serve<HttpServerOrders>({
   populate: population => logInAll(middleware, SECRET, population),
   drain: async () => void (await cluster?.drain({ graceMs: 0 })),
   residentBytes: () => process.memoryUsage.rss(),
+  codeBytes: () =>
+    getHeapSpaceStatistics().reduce(
+      (sum, space) => sum + (space.space_name.startsWith('code_') ? space.space_used_size : 0),
+      0,
+    ),
   listen: () => floor.listen(),
   dial: port => floor.dial(port),
   async refresh(times) {

@@ -34,6 +34,8 @@ export interface SideOrders {
   start(config: SideConfig): Promise<string | undefined>
   measure(run: LoadRun): Promise<Omit<Row, 'labels'>>
   browse(run: SiteRun): Promise<Omit<Row, 'labels'>>
+  /** For each server; see `HttpServerOrders.codeBytes`. */
+  codeBytes(): Promise<number[]>
   stop(): Promise<void>
 }
 
@@ -64,6 +66,7 @@ serve<SideOrders>({
     const hasRedis = kind.stack === 'redis' || kind.home === 'redis'
     const redisPort = hasRedis ? await startRedis(kind.isRedisEncrypted === true, config.isDelayed) : 0
     if (redisPort === undefined) return 'not installed: redis-server (Debian: apt-get install redis-server)'
+    if (kind.isRedisDurable) for (const redis of redises) await redis.appendOnly()
     servers.push(...Array.from({ length: nodes }, () => new Worker<HttpServerOrders>('http/http-server.js')))
     const group = {
       ...loopbackGroup(nodes, config.isDelayed ? 'static' : 'multicast'),
@@ -147,6 +150,7 @@ serve<SideOrders>({
     }
     return { values, ...(wrong > 0 && { note: `${wrong} wrong answers` }) }
   },
+  codeBytes: () => Promise.all(servers.map(server => server.ask('codeBytes', undefined))),
   async stop() {
     await Promise.all([load, ...servers].map(worker => worker.stop()))
     await Promise.all(redises.map(redis => redis.stop()))
@@ -188,7 +192,8 @@ async function startRedis(isEncrypted: boolean, isDelayed: boolean): Promise<num
   redises.push(primary)
   if (!isEncrypted) return primary.port
   const host = isDelayed ? DELAYED.dial : '127.0.0.1'
-  const replica = (await RedisProcess.start(undefined, [...tls, '--replicaof', host, String(tlsPort)])) as RedisProcess
+  const replicating = [...tls, '--appendfilename', 'replica.aof', '--replicaof', host, String(tlsPort)]
+  const replica = (await RedisProcess.start(undefined, replicating)) as RedisProcess
   redises.push(replica)
   const until = performance.now() + REPLICA_WITHIN_MS
   while (!(await replica.info('replication')).includes('master_link_status:up')) {

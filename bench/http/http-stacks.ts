@@ -1,6 +1,6 @@
 import type { HttpServerConfig } from './http-server.js'
 
-type Server = Pick<HttpServerConfig, 'stack' | 'home' | 'isRedisEncrypted' | 'isTuned' | 'lacks'>
+type Server = Pick<HttpServerConfig, 'stack' | 'home' | 'isRedisEncrypted' | 'isRedisDurable' | 'isTuned' | 'lacks'>
 
 /** The kinds of session that `bench http` compares. */
 export const STACKS = [
@@ -22,7 +22,7 @@ export const STEPS = ['alone', 'copied', 'encrypted', 'confirmed'] as const
 /** What `bench site` compares with `redis`. */
 export const SITE_STACKS = ['drop-in', 'backup', 'cached'] as const
 
-export type Stack = (typeof STACKS | typeof STEPS | typeof SITE_STACKS)[number]
+export type Stack = (typeof STACKS | typeof STEPS | typeof SITE_STACKS)[number] | 'redis-durable'
 
 const LACKS: Partial<Record<Stack, Server['lacks']>> = {
   alone: ['peers', 'encryption', 'ack', 'seenCookie'],
@@ -38,6 +38,7 @@ export function serverOf(stack: Stack, framework: HttpServerConfig['framework'])
   if (stack === 'drop-in') return isExpress ? { stack } : undefined
   if (stack === 'redis-tuned') return isExpress ? { stack: 'redis', isTuned: true } : undefined
   if (stack === 'redis-tls') return { stack: 'redis', isRedisEncrypted: true }
+  if (stack === 'redis-durable') return { stack: 'redis', isRedisEncrypted: true, isRedisDurable: true }
   if (stack === 'backup') return { stack: isExpress ? 'drop-in' : 'middleware', home: 'backup' }
   if (stack === 'cached') return { stack: 'drop-in', home: 'redis' }
   const lacks = LACKS[stack]

@@ -8,7 +8,8 @@ import { POPULATION_MS } from './site-population.js'
 
 const RATE = 200
 const PASS_SECONDS = 10
-const WARM_ROUNDS = 10
+/** The compiler is quiet if no server's machine code has grown by more than `growth` in so many `rounds` in a row. */
+const WARM = { requests: 6_000, growth: 0.01, rounds: 3, roundsMax: 30 }
 const SATURATED_REQUESTS = 10_000
 /** Single passes differ by a half. */
 const PASSES_LEAST = 9
@@ -42,7 +43,8 @@ export const site: Bench = {
     'are medians, and brackets hold the quartiles of the passes. Every response is checked. With --client api, the clients ' +
     'send no header of a browser. With --part population, 100,000 users (--sessions, --bytes) have logged in an hour ago, and ' +
     'each visitor leaves after eight requests; redis-tls has a replica and TLS. --part eight has eight servers. In --part ' +
-    'saturated, ours have persist, and one stack at a time serves as many requests as it can. These three parts have at least nine ' +
+    'saturated, ours have persist, redis-durable has a replica, TLS and appendonly, ' +
+    'and one stack at a time serves as many requests as it can. These three parts have at least nine ' +
     'passes. With --part regulars, 200 users never leave. Memory is resident memory.',
   measures: [{ key: 'cpuUs', title: 'CPU per request', unit: 'µs CPU', better: 'less' }, ...MEASURES, ...ABSOLUTE],
   async run(options) {
@@ -75,6 +77,7 @@ async function measure(
   const stacks = new Set([
     'redis' as const,
     ...(part === 'population' ? ['redis-tls' as const] : []),
+    ...(isSaturated ? ['redis-durable' as const] : []),
     ...(population ? ['drop-in' as const] : (pick('stack', SITE_STACKS) ?? SITE_STACKS)),
   ])
   const sides = [...stacks].map(stack => ({
@@ -110,7 +113,13 @@ async function measure(
       const missing = await side.ask('start', config, POPULATION_MS)
       if (missing !== undefined) return [{ labels: { ...labels, stack }, values: {}, note: missing }]
     }
-    for (let round = 0; !quick && round < WARM_ROUNDS; round++) await browse({ requests: 3_000 })
+    const isQuiet =
+      quick ||
+      (await warmUp(
+        sides.map(({ side }) => side),
+        browse,
+        progress,
+      ))
     const rows: Row[] = []
     const run = isSaturated
       ? { requests: quick ? 1_000 : SATURATED_REQUESTS }
@@ -119,10 +128,30 @@ async function measure(
       progress(`site ${network}: pass ${pass}`)
       rows.push(...(await browse(run)))
     }
-    return rows
+    return isQuiet ? rows : rows.map(row => ({ note: 'the compiler was still busy', ...row }))
   } finally {
     await Promise.allSettled(sides.map(({ side }) => side.ask('stop', undefined).finally(() => side.stop())))
   }
+}
+
+/** Returns whether the compiler has become quiet. All stacks get the same requests, so that none has run for longer. */
+async function warmUp(
+  sides: readonly Worker<SideOrders>[],
+  browse: (run: { requests: number }) => Promise<unknown>,
+  progress: BenchOptions['progress'],
+): Promise<boolean> {
+  // Garbage collections discard code, and V8 compiles it again for as long as a server runs. So only a new peak counts.
+  let peaks: number[] = []
+  let quietRounds = 0
+  for (let round = 1; round <= WARM.roundsMax && quietRounds < WARM.rounds; round++) {
+    await browse({ requests: WARM.requests })
+    const bytes = (await Promise.all(sides.map(side => side.ask('codeBytes', undefined)))).flat()
+    const growth = Math.max(0, ...bytes.map((now, at) => 1 - (peaks[at] ?? 0) / now))
+    progress(`site: warm-up round ${round}, ${(100 * growth).toFixed(1)} % new code`)
+    quietRounds = growth > WARM.growth ? 0 : quietRounds + 1
+    peaks = bytes.map((now, at) => Math.max(now, peaks[at] ?? 0))
+  }
+  return quietRounds === WARM.rounds
 }
 
 function asRatios(row: Row, passes: readonly Row[]): Row {
