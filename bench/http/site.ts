@@ -8,7 +8,7 @@ import { POPULATION_MS } from './site-population.js'
 
 const RATE = 200
 const PASS_SECONDS = 10
-/** The compiler is quiet if no server's machine code has grown by more than `growth` in so many `rounds` in a row. */
+/** The compiler is quiet if no server's machine code exceeds its peak by more than `growth` in so many `rounds` in a row. */
 const WARM = { requests: 6_000, growth: 0.01, rounds: 3, roundsMax: 30 }
 const SATURATED_REQUESTS = 10_000
 /** Single passes differ by a half. */
@@ -113,13 +113,7 @@ async function measure(
       const missing = await side.ask('start', config, POPULATION_MS)
       if (missing !== undefined) return [{ labels: { ...labels, stack }, values: {}, note: missing }]
     }
-    const isQuiet =
-      quick ||
-      (await warmUp(
-        sides.map(({ side }) => side),
-        browse,
-        progress,
-      ))
+    const isQuiet = quick || (await warmUp(sides, browse, progress))
     const rows: Row[] = []
     const run = isSaturated
       ? { requests: quick ? 1_000 : SATURATED_REQUESTS }
@@ -136,7 +130,7 @@ async function measure(
 
 /** Returns whether the compiler has become quiet. All stacks get the same requests, so that none has run for longer. */
 async function warmUp(
-  sides: readonly Worker<SideOrders>[],
+  sides: readonly { readonly side: Worker<SideOrders> }[],
   browse: (run: { requests: number }) => Promise<unknown>,
   progress: BenchOptions['progress'],
 ): Promise<boolean> {
@@ -145,7 +139,7 @@ async function warmUp(
   let quietRounds = 0
   for (let round = 1; round <= WARM.roundsMax && quietRounds < WARM.rounds; round++) {
     await browse({ requests: WARM.requests })
-    const bytes = (await Promise.all(sides.map(side => side.ask('codeBytes', undefined)))).flat()
+    const bytes = (await Promise.all(sides.map(({ side }) => side.ask('codeBytes', undefined)))).flat()
     const growth = Math.max(0, ...bytes.map((now, at) => 1 - (peaks[at] ?? 0) / now))
     progress(`site: warm-up round ${round}, ${(100 * growth).toFixed(1)} % new code`)
     quietRounds = growth > WARM.growth ? 0 : quietRounds + 1

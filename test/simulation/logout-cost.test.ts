@@ -7,11 +7,11 @@ const NAMES = ['a', 'b', 'c']
 
 /** Three members that all have so many sessions of Ann. `sent` gets their messages from then on. */
 async function groupWith(count: number) {
-  const sent: { from: string; topic: string; bytes: number }[] = []
+  const sent: { from: string; topic: string; ack: string }[] = []
   const tap = (from: string): Interceptor => ({
     name: 'tap',
     send(message, next) {
-      sent.push({ from, topic: message.topic, bytes: message.payload.length })
+      sent.push({ from, topic: message.topic, ack: message.ack })
       next(message)
     },
   })
@@ -28,14 +28,14 @@ async function groupWith(count: number) {
 }
 
 for (const count of [3, 200]) {
-  test(`only the caller of endAll ends ${count} sessions that all members have, and nobody describes them`, async t => {
+  test(`endAll ends ${count} sessions ahead of its revocation, so that no other member ends them too`, async t => {
     const { group, users, sent } = await groupWith(count)
     t.like(await settled(group, users.endAll('ann')), { outcome: 'met', sessions: count })
     await group.run(50)
     for (const name of NAMES) t.is(group.node(name).users.count('ann'), 0)
     t.deepEqual(
-      sent.filter(({ from }) => from !== 'a').map(({ topic, bytes }) => [topic, bytes < 20]),
-      NAMES.slice(1).map(() => ['~rpc:~users', true]),
+      sent.filter(({ topic }) => topic === '~sessions').map(({ from, ack }) => `${from} ${ack}`),
+      [...Array(count).fill('a none'), 'a applied'],
     )
   })
 }

@@ -25,7 +25,7 @@ import {
   type SparedSession,
 } from '../contract/session-index.js'
 import type { Ownership } from '../contract/topology.js'
-import { REVOCATION_SECONDS } from '../session/session-invalidation.js'
+import { invalidationWrites, REVOCATION_SECONDS } from '../session/session-invalidation.js'
 import { writeNumber } from '../session/session-numbers.js'
 import { latestFirst } from './session-summaries.js'
 import { EXCEPT, type UserRecords } from './user-records.js'
@@ -107,6 +107,10 @@ export class LocalIndex implements SessionIndex {
   /** Writes a revocation. Every member gets it, and ends the sessions that it owns. */
   revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): void {
     const { records, store } = this.#deps
+    // These ends go first, or the other owners would make them too. The revocation ends a sign-on with its sessions.
+    for (const key of records.sessions.keys(principal))
+      if (key !== except?.key && records.linked.text(key) === undefined && this.#isInSync(key))
+        store.invalidate(key, undefined, invalidationWrites('forced'))
     // Other members may not have the spared session, but they know its sign-on.
     const spared = except?.signOn ?? except?.key
     const writes: AttributeWrites = new Map([

@@ -32,8 +32,7 @@ export class ChunkWindow {
   constructor(to: Member, id: number, donation: Donation, failed?: ChunkWindow) {
     this.id = id
     this.#donation = donation
-    this.#active = active.get(to) ?? new Map()
-    active.set(to, this.#active)
+    this.#active = active.getOrInsert(to, new Map())
     this.#maxBytes = failed === undefined ? WINDOW_BYTES : Math.ceil(failed.#maxBytes / 8)
   }
 

@@ -22,6 +22,21 @@ for (const setUp of EMBEDDED.filter(({ kind, isDurable }) => kind === 'delta' &&
     group.isolate(c)
     t.is((await group.settled(a.users.endAll('ann'))).outcome, 'unknown')
   })
+
+  test('delta: endAll ends a sign-on that a session of the user has begun since the caller has heard of it', async t => {
+    const group = await setUp.start(t)
+    const [a, b] = group.web
+    const session = await group.settled(logIn(a, false))
+    await group.elapse(200)
+    group.skew(a, 150)
+    group.delay(a, b, 40)
+    await group.settled(Promise.resolve(a.users.login(session, 'ann', { signOn: true })))
+    const signOnId = a.users.signOnOf(session) ?? ''
+    t.is(a.users.signedOn(signOnId), 'ann')
+    t.is((await group.settled(b.users.endAll('ann'))).outcome, 'met')
+    await group.elapse(5)
+    for (const member of group.web) t.is(member.users.signedOn(signOnId), undefined)
+  })
 }
 
 for (const setUp of [...EMBEDDED.filter(({ isDurable }) => !isDurable), ...EXTERNAL]) {
