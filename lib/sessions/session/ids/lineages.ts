@@ -111,7 +111,7 @@ export class Lineages {
     if (fact[0] === 'replaced') table.noteReplaced(name)
     else if (fact[0] === 'gone') table.edit(name).hasEnded = true
     else if (fact[0] === 'ended') this.endHere(name)
-    else if (fact[0] === 'spared') table.edit(name).successors = undefined
+    else if (fact[0] === 'spared') table.setSuccessors(name, undefined)
     else if (fact[0] === 'loggedInAgain') table.edit(name).logins = latest(table.get(name)?.logins ?? [], [fact[2]])
     else if (fact[0] === 'loggedInAnew')
       noteLogin(table, name, {
@@ -144,12 +144,12 @@ export class Lineages {
 
   extend(lineage: string, { formerIds, principal, newIds, isRenamed }: Successors): void {
     const known = this.table.get(lineage)?.successors ?? NO_SUCCESSORS
-    this.table.edit(lineage).successors = {
+    this.table.setSuccessors(lineage, {
       formerIds: latest(known.formerIds, formerIds),
       principal: principal || known.principal,
       newIds: latest(known.newIds, newIds),
       isRenamed: known.isRenamed || isRenamed,
-    }
+    })
     for (const digest of formerIds) this.table.edit(digest).lineage = lineage
   }
 
@@ -177,7 +177,7 @@ export class Lineages {
 
   #endSuccessors(lineage: string, steps = IDS_MAX): void {
     const { newIds, isRenamed } = this.table.get(lineage)?.successors ?? NO_SUCCESSORS
-    this.table.edit(lineage).successors = undefined
+    this.table.setSuccessors(lineage, undefined)
     this.end(lineage)
     for (const id of newIds) isRenamed ? this.#endRenamed(id, steps) : this.#lookUp(id, false)
   }
@@ -190,12 +190,16 @@ export class Lineages {
 
   /** The work waits for the end of the turn, because a listener of the store must not write. */
   endHere(lineage: string): void {
-    if (this.#toEnd.size === 0) this.#deps.clock.soon(() => this.#endCopies())
+    const chain = new Set([lineage])
     // In a database, each new id begins a lineage that is named after it. A slow request can still hold the session under an earlier id.
-    for (let name: string | undefined = lineage; name !== undefined && !this.#toEnd.has(name);) {
-      this.table.edit(name).hasEnded = true
+    for (const name of chain) {
+      const entry = this.table.edit(name)
+      entry.hasEnded = true
+      chain.add(this.table.get(name.slice(name.indexOf('.') + 1))?.renamedFrom ?? name)
+      // Most lineages have no copy. One that arrives or is announced later leads here again.
+      if (entry.successors === undefined && this.sessions.count(name) === 0) continue
+      if (this.#toEnd.size === 0) this.#deps.clock.soon(() => this.#endCopies())
       this.#toEnd.add(name)
-      name = this.table.get(name.slice(name.indexOf('.') + 1))?.renamedFrom
     }
   }
 
@@ -206,7 +210,7 @@ export class Lineages {
       for (const key of this.sessions.keys(lineage)) this.#logOut(key)
       const known = this.table.get(lineage)?.successors
       if (known === undefined) continue
-      this.table.edit(lineage).successors = { ...known, newIds: [] }
+      this.table.setSuccessors(lineage, { ...known, newIds: [] })
       for (const id of known.newIds) this.#lookUp(id, false)
       // In a database, each new id begins another lineage, which a copy may continue.
       if (known.isRenamed && this.#deps.backend.topology.kind === 'external')
