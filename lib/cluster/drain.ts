@@ -93,7 +93,8 @@ interface DrainDeps {
   hasOwnTime(): boolean
   drainRpcs(timeoutMs: number, signal: AbortSignal): Promise<void>
   handOver(timeoutMs: number, maxMs: number, signal: AbortSignal): Promise<readonly HandOverReport[]>
-  leave(): Promise<void>
+  /** `hasTime`: whether work that is not necessary may go on. */
+  leave(hasTime: () => boolean): Promise<void>
 }
 
 type Times = Pick<ResolvedDrainOptions, 'graceMs' | 'requestTimeoutMs' | 'handOverTimeoutMs'>
@@ -183,6 +184,7 @@ export async function drain(deps: DrainDeps, options: ResolvedDrainOptions): Pro
     await deps.drainRpcs(Math.max(0, deps.hasOwnTime() ? leftMs : endMs - clock.monotonic()), cut)
   })
   let reports: readonly HandOverReport[] = []
+  const dueMs = Math.min(killAtMs, clock.monotonic() + options.handOverTimeoutMs)
   const handOverMs = await timed(clock, async () => {
     const limit = new TimeLimit(clock, options.handOverTimeoutMs)
     const endMs = Math.min(killAtMs, clock.monotonic() + options.handOverMaxMs)
@@ -191,7 +193,8 @@ export async function drain(deps: DrainDeps, options: ResolvedDrainOptions): Pro
     limit.cancel()
   })
   const aborted = cut.aborted
-  const leaveMs = await timed(clock, () => deps.leave())
+  const hasTime = (): boolean => !aborted && options.signal?.aborted !== true && clock.monotonic() < dueMs
+  const leaveMs = await timed(clock, () => deps.leave(hasTime))
   return {
     graceMs,
     requestsMs,

@@ -15,6 +15,9 @@ export interface RecordPersistence {
   drop(): void
 }
 
+/** Writes an image for the next start, and gives it up when `hasTime` returns false. Never rejects. */
+export type ImageWrite = (hasTime: () => boolean) => Promise<void>
+
 /** Where one member persists its records, for example on its disk. */
 export interface MemberStorage {
   /** Names of the scopes that an earlier process has persisted, except those dropped since. Known once the first scope is open. */
@@ -27,6 +30,8 @@ export interface MemberStorage {
   readonly isReading?: boolean
   /** Whether this process has the lock of a `persist` folder, and has found no records in it. @internal */
   readonly isNewFolder?: boolean
+  /** Set by `close`, if the copy has a last image that is of use to the next start. @internal */
+  readonly writeImage?: ImageWrite | undefined
   /** As `RecordPersistence.stored`, for all scopes. @internal */
   stored(): Promise<boolean>
   /** `hosts`: only for the scope that all members have. The storage asks them whether its records are outdated. */

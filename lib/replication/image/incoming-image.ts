@@ -12,7 +12,7 @@ import type { CopyImage } from './copy-image.js'
 import { checkImage, checksumWith, INDEX_BYTES_MAX, type Obstacle, Section } from './image-format.js'
 import { ImageReader } from './image-reader.js'
 
-/** The image that a new member receives from one donor. The copy does not change before the last piece. */
+/** The image that a new member receives from one donor, or from a file. The copy does not change before the last piece. */
 export class IncomingImage {
   /** In bytes. */
   received = 0
@@ -22,7 +22,8 @@ export class IncomingImage {
   readonly #image: CopyImage
   readonly #decoder = new FrameDecoder(MESSAGE_BYTES_MAX)
   readonly #reader = new ImageReader()
-  readonly #askedAtMs: number
+  /** Undefined for a file. */
+  readonly #askedAtMs: number | undefined
   #checksum = 0
   #uncheckedKnown: Known | undefined
   /** See `CopyImage.load`. */
@@ -31,10 +32,10 @@ export class IncomingImage {
   /** The donor's clock, from the last frame. */
   #end: HybridTime | undefined
 
-  constructor(copy: LocalCopy, image: CopyImage) {
+  constructor(copy: LocalCopy, image: CopyImage, source: 'donor' | 'file' = 'donor') {
     this.#copy = copy
     this.#image = image
-    this.#askedAtMs = copy.idleClock.now()
+    this.#askedAtMs = source === 'donor' ? copy.idleClock.now() : undefined
   }
 
   /** Takes the next piece. */
@@ -91,8 +92,10 @@ export class IncomingImage {
     this.#reader.slots = slots
     this.known = this.#uncheckedKnown
     // The time on the way counts as idle, or each deployment would extend the sessions. Clocks can differ, so the request bounds it.
-    const lateMs = Math.max(0, env.clusterTime() - (env.clockLeadMs?.() ?? 0) - clusterMs)
-    this.#shiftMs = Math.max(this.#askedAtMs, idleClock.now() - lateMs) - idleClockMs
+    // A file counts the whole time since by the clock as it is, like the records of a database.
+    const leadMs = this.#askedAtMs === undefined ? 0 : (env.clockLeadMs?.() ?? 0)
+    const lateMs = Math.max(0, env.clusterTime() - leadMs - clusterMs)
+    this.#shiftMs = Math.max(this.#askedAtMs ?? -Infinity, idleClock.now() - lateMs) - idleClockMs
     this.#recordBytes = recordBytes
   }
 }

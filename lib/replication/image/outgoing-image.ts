@@ -63,6 +63,16 @@ export class OutgoingImage {
     return [...this.#batch.filter(({ offset }) => isNew && offset >= received), end]
   }
 
+  /** Takes the snapshot in this turn. Each piece is valid until the next one is asked for. Undefined: there is an obstacle. */
+  whole(): Iterable<Uint8Array> | undefined {
+    while (this.#frames === undefined) if (this.#prepare() !== undefined) return undefined
+    return this.#pieces()
+  }
+
+  *#pieces(): Iterable<Uint8Array> {
+    for (this.#nextBatch(); this.#batch.length > 0; this.#nextBatch()) for (const { bytes } of this.#batch) yield bytes
+  }
+
   /** Takes one step towards the snapshot. */
   #prepare(): Obstacle | undefined {
     const { records, remembered, receivers, limits } = this.#copy

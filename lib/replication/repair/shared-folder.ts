@@ -74,6 +74,10 @@ export class SharedFolder {
     return Boolean(folder) && folder?.id === this.#copy.folder?.id
   }
 
+  isSharedWith(members: readonly MemberId[]): boolean {
+    return this.#peers.present().some(peer => this.has(peer) && members.includes(peer.id))
+  }
+
   /** Whether a member shares the folder, or has sent no digest yet. */
   mayHave(peer: Peer): boolean {
     return this.has(peer) || this.#isUnknown(peer)

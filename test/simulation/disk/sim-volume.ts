@@ -178,6 +178,10 @@ export class SimVolume {
         checked('volumeBytes', folder)
         return 0
       },
+      freeBytes: folder => {
+        checked('freeBytes', folder)
+        return this.room?.bytes ?? Infinity
+      },
     }
   }
 

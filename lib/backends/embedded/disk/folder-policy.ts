@@ -1,4 +1,5 @@
 import type { PersistedCopy } from '../../../replication/repair/persisted-copy.js'
+import type { ImageFile } from './image-file.js'
 import type { ScopeHeader } from './scope-header.js'
 
 /** How long a stop waits for a process that still has the database, and how long one may have it without a warning. */
@@ -21,6 +22,7 @@ export interface FolderPolicy {
   readonly lockedByStranger: string
   /** See {@link ScopeHeader}. */
   readonly hasJournals: boolean
+  readonly image?: ImageFile
   /** Whether another process is known to have the lock, and to write for this one. */
   readonly isWrittenByPeer: boolean
   /** How long a stop waits for the lock, if the member has been leaving for `spentMs`. */

@@ -12,6 +12,7 @@ import { kindOf } from './files/file-errors.js'
 import { nodeFiles } from './files/node-files.js'
 import { FolderOwner } from './folder-owner.js'
 import { PREDECESSOR_MS } from './folder-policy.js'
+import { ImageFile } from './image-file.js'
 import { JournalFolder } from './journal/journal-folder.js'
 import { Reserve } from './journal/reserve.js'
 import { IDENTITY, makeFolder } from './level-folder.js'
@@ -42,9 +43,11 @@ export async function persistStorage(
     // Each time, because the folder may have been deleted.
     await identify()
     return await deps.open().catch(error => {
-      if (kindOf(error) === 'full' && new Reserve(new JournalFolder(fs, folder), random).releaseAll())
-        return deps.open()
-      throw error
+      if (kindOf(error) !== 'full') throw error
+      const journals = new JournalFolder(fs, folder)
+      new ImageFile(journals, clock).remove()
+      new Reserve(journals, random).releaseAll()
+      return deps.open()
     })
   }
   await loadLevel()

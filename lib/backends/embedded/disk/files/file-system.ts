@@ -31,6 +31,7 @@ export interface FileSystem {
   remove(file: string): void
   /** 0 if the file system does not report its size. */
   volumeBytes(folder: string): number
+  freeBytes(folder: string): number
 }
 
 /** The names in a folder. None if it is missing. */

@@ -42,5 +42,9 @@ export function nodeFiles(created: (file: string) => void = () => {}): FileSyste
       const { blocks, bsize } = fs.statfsSync(folder)
       return blocks * bsize
     },
+    freeBytes(folder) {
+      const { bavail, bsize } = fs.statfsSync(folder)
+      return bavail * bsize
+    },
   }
 }

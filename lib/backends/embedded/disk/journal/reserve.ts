@@ -48,13 +48,8 @@ export class Reserve {
     })
   }
 
-  /** Returns false if there was nothing to free. */
-  releaseAll(): boolean {
-    return succeeds(() => {
-      if (this.#size === 0) return false
-      this.#folder.fs.truncate(this.#file, 0)
-      return true
-    })
+  releaseAll(): void {
+    attempt(() => this.#folder.fs.truncate(this.#file, 0))
   }
 
   get #size(): number {
