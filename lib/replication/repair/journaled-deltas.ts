@@ -84,7 +84,8 @@ export class JournaledDeltas {
 
 function deltaOf(entry: Uint8Array): Delta | undefined {
   try {
-    const message = decodeMessage(entry)
+    // The holder has merged nearly all deltas already, so their values are not worth a copy.
+    const message = decodeMessage(entry, 'lent')
     return message.kind === 'delta' ? message.delta : undefined
   } catch (error) {
     if (error instanceof ProtocolError) return undefined

@@ -6,6 +6,7 @@ import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { watchAbandonedSessions } from '../abandoned-sessions.js'
 import type { PlacedResult } from '../placement/placed-campaign.js'
 import { membershipOf } from '../ring-seeds.js'
+import { runImages } from './image-run.js'
 import { SimFile } from './sim-file.js'
 
 const NAMES = ['a', 'b', 'c'] as const
@@ -49,9 +50,9 @@ export type DiskKind = 'delta' | 'stored' | 'backup'
 
 const KINDS: readonly DiskKind[] = ['delta', 'stored', 'backup']
 
-/** Runs one seed, each with another kind than the one before. */
+/** Runs one seed, each with another kind than the one before, and then the restarts of a `persist` folder. */
 export async function runDiskSeed(seed: number): Promise<PlacedResult> {
-  const faults = await runDisk(seed, KINDS[seed % KINDS.length]!)
+  const faults = [...(await runDisk(seed, KINDS[seed % KINDS.length]!)), ...(await runImages(seed)).faults]
   return { seed, faults: faults.map(what => ({ what, atMs: 0 })) }
 }
 

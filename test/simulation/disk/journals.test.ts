@@ -1,5 +1,6 @@
 import test from 'ava'
 import { encodeFields } from '../../../lib/replication/messages/entry-codec.js'
+import { IMAGE } from './image-run.js'
 import { PersistHosts } from './persist-hosts.js'
 
 const HEADER = '=all'
@@ -158,12 +159,13 @@ test('journals: a logout that no journal takes is confirmed if the folder of ano
   t.true(hosts.warnings.some(text => text.startsWith('a2: Its journal cannot be written (The journals have reached')))
 })
 
-test('journals: crashes and graceful stops leave no files behind', async t => {
+test('journals: crashes and graceful stops leave no files behind but the image', async t => {
   const hosts = await started('a1')
   for (let restarts = 0; restarts < 30; restarts++) {
     await hosts.logIn('a1')
     if (restarts % 3 === 2) await hosts.done(hosts.sim.node('a1').leave())
-    t.true(journalsOf(hosts).length <= (restarts % 3 === 2 ? 0 : 2))
+    if (restarts % 3 === 2) t.deepEqual(journalsOf(hosts), [IMAGE])
+    else t.true(journalsOf(hosts).length <= 2)
     hosts.killAll()
     await hosts.sim.started('a1')
   }

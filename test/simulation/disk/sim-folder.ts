@@ -25,6 +25,8 @@ export class SimFolder {
   holder: string | undefined
   /** How often a process has tried to take the lock. */
   attempts = 0
+  /** How often all records were read. */
+  scans = 0
   /** How long it takes to read a header, and how much longer than usual to write. */
   readMs = 0
   writeMs = 0
@@ -69,7 +71,12 @@ export class SimFolder {
         for (const [key] of changes) this.written.push(key)
         await writeFile(changes)
       }
-      return Object.assign(file, { get, write, close: async () => unlock() })
+      const scan = file.entries.bind(file)
+      const entries: SimFile['entries'] = prefix => {
+        if (prefix === 'all/') this.scans++
+        return scan(prefix)
+      }
+      return Object.assign(file, { get, entries, write, close: async () => unlock() })
     }
     const deps = {
       ...{ clock, random, journalBytesMax, reserveBytes, open, warn },

@@ -174,13 +174,9 @@ export class SimVolume {
       },
       rename: (from, to) => this.rename(checked('rename', from), to),
       remove: file => this.remove(checked('remove', file)),
-      volumeBytes: folder => {
+      volumeBytes: (folder, part) => {
         checked('volumeBytes', folder)
-        return 0
-      },
-      freeBytes: folder => {
-        checked('freeBytes', folder)
-        return this.room?.bytes ?? Infinity
+        return part === 'free' ? (this.room?.bytes ?? Infinity) : 0
       },
     }
   }

@@ -72,6 +72,7 @@ export const SMALL_LIMITS: Readonly<Record<string, SmallValues>> = {
 
   'backends/embedded/disk/disk-scope': { WRITE_BYTES: [200], WRITE_RECORDS: [1, 3] },
   'backends/embedded/disk/housekeeping': { CHECKS_MAX: [4, 16], PASSIVATIONS_MAX: [1, 4], SAMPLED_ROWS: [4] },
+  'backends/embedded/disk/image-file': { READ_BYTES: [300, 2_000], ALTERED_MAX: [1, 4] },
   'backends/embedded/disk/tables/table-files': { READ_BYTES: [100] },
   'backends/embedded/disk/tables/table-on-disk': {
     'JOURNAL_BYTES.least': [500],

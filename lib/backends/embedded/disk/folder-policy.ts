@@ -20,7 +20,7 @@ export interface FolderPolicy {
   readonly startWaitMs: number
   /** What to report if an unexpected process has the lock. */
   readonly lockedByStranger: string
-  /** See {@link ScopeHeader}. */
+  /** See {@link ScopeHeader}. With journals, a member that stops may leave its last changes to the process with the lock. */
   readonly hasJournals: boolean
   readonly image?: ImageFile
   /** Whether another process is known to have the lock, and to write for this one. */
@@ -29,8 +29,6 @@ export interface FolderPolicy {
   stopWaitMs(spentMs: number): number
   /** `isReloading`: another process of this server runs. */
   mayBeLockedByPeer(isReloading: boolean): boolean
-  /** Whether a member that stops may leave its last changes to the process with the lock. `ask` finds out whether that has them. */
-  leaveToHolder(ask: (() => Promise<boolean>) | undefined): Promise<boolean>
   /** Called before a copy is restored. */
   begin(copy: PersistedCopy, state: () => DatabaseState): void
   /** Called when the copy has the database with this header. `inFile` may be an emptied one. @throws {PersistedFileError} */
@@ -52,7 +50,6 @@ export const OWN_FOLDER: FolderPolicy = {
   isWrittenByPeer: false,
   stopWaitMs: () => PREDECESSOR_MS,
   mayBeLockedByPeer: isReloading => isReloading,
-  leaveToHolder: async () => false,
   begin() {},
   adopt() {},
   release() {},

@@ -3,7 +3,6 @@ import { hash } from 'node:crypto'
 import path from 'node:path'
 import type { Clock } from '../../../base/runtime/runtime.js'
 import { endOfTurn } from '../../../base/runtime/time-limit.js'
-import type { IncomingImage } from '../../../replication/image/incoming-image.js'
 import type { ImageWrite } from '../../../replication/record-persistence.js'
 import type { LastImage } from '../../../replication/repair/persisted-copy.js'
 import { attempt } from './files/file-errors.js'
@@ -17,6 +16,7 @@ const READ_BYTES = 1_048_576
 const ALTERED_MAX = 5_000
 /** An image is written only if this many times its size is free, because a compaction can need a second copy of the database. */
 const ROOM_FACTOR = 3
+const WRITE_MS_MAX = 3_000
 
 /**
  * The image that a clean shutdown leaves for the next start; see the README of this folder. It is among the journals, where earlier
@@ -36,14 +36,15 @@ export class ImageFile {
   /** Call it with the lock, so that the next holder finds the file to remove. The result fills it, and needs no lock. */
   create(state: string, { bytes, altered, pieces }: LastImage): ImageWrite | undefined {
     const { fs, path: folder } = this.#folder
-    const hasRoom = (attempt(() => fs.freeBytes(folder)) ?? 0) >= ROOM_FACTOR * bytes
+    const hasRoom = (attempt(() => fs.volumeBytes(folder, 'free')) ?? 0) >= ROOM_FACTOR * bytes
     const fd = hasRoom && altered.size <= ALTERED_MAX ? attempt(() => fs.open(this.#path, 'wx')) : undefined
     if (fd === undefined) return undefined
     return async hasTime => {
+      const untilMs = this.#clock.monotonic() + WRITE_MS_MAX
       try {
         fs.write(fd, encodeEntry(markerOf(state), [Buffer.from(JSON.stringify([...altered]))]), 0)
         for (const piece of pieces) {
-          if (!hasTime()) return this.remove()
+          if (!hasTime() || this.#clock.monotonic() > untilMs) return this.remove()
           fs.write(fd, piece, fs.sizeOf(fd))
           await endOfTurn(this.#clock)
         }
@@ -56,7 +57,7 @@ export class ImageFile {
   }
 
   /** Returns the keys of the records that the database has in a later state. Undefined: nothing was loaded. */
-  async load(state: string, image: IncomingImage): Promise<string[] | undefined> {
+  async load(state: string, take: (piece: Uint8Array) => string): Promise<string[] | undefined> {
     const memory = Buffer.allocUnsafeSlow(READ_BYTES)
     const { fs } = this.#folder
     const read = (at: number): Buffer =>
@@ -66,7 +67,7 @@ export class ImageFile {
     const altered: string[] = JSON.parse(first.toString())
     for (let at = first.byteOffset + first.length; ; at += READ_BYTES) {
       const piece = read(at)
-      const outcome = image.take(piece)
+      const outcome = take(piece)
       if (outcome !== 'more' || piece.length < READ_BYTES) return outcome === 'loaded' ? altered : undefined
       await endOfTurn(this.#clock)
     }

@@ -30,8 +30,7 @@ export interface FileSystem {
   /** Removes a file, or a folder with its content. It may be missing. */
   remove(file: string): void
   /** 0 if the file system does not report its size. */
-  volumeBytes(folder: string): number
-  freeBytes(folder: string): number
+  volumeBytes(folder: string, part?: 'free'): number
 }
 
 /** The names in a folder. None if it is missing. */

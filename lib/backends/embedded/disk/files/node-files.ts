@@ -38,13 +38,9 @@ export function nodeFiles(created: (file: string) => void = () => {}): FileSyste
     close: fd => fs.closeSync(fd),
     rename: (from, to) => fs.renameSync(from, to),
     remove: file => fs.rmSync(file, { recursive: true, force: true }),
-    volumeBytes(folder) {
-      const { blocks, bsize } = fs.statfsSync(folder)
-      return blocks * bsize
-    },
-    freeBytes(folder) {
-      const { bavail, bsize } = fs.statfsSync(folder)
-      return bavail * bsize
+    volumeBytes(folder, part) {
+      const { blocks, bavail, bsize } = fs.statfsSync(folder)
+      return (part === 'free' ? bavail : blocks) * bsize
     },
   }
 }

@@ -28,7 +28,7 @@ export class Reserve {
 
   /** Takes as much room as is missing or free. Returns whether it is complete. */
   fill(): boolean {
-    return succeeds(() => {
+    return !!attempt(() => {
       this.#folder.make()
       const { fs } = this.#folder
       const missing = this.#wanted - this.#size
@@ -40,7 +40,7 @@ export class Reserve {
 
   /** Frees room for some logouts. Returns false if their share is used up. */
   releaseStep(): boolean {
-    return succeeds(() => {
+    return !!attempt(() => {
       const left = this.#size - STEP_BYTES
       if (left < this.#wanted * (1 - LOGOUT_SHARE)) return false
       this.#folder.fs.truncate(this.#file, left)
@@ -60,8 +60,4 @@ export class Reserve {
     const volumeBytes = this.#folder.fs.volumeBytes(this.#folder.path)
     return Math.min(this.#bytesMax, Math.floor(volumeBytes * VOLUME_SHARE) || this.#bytesMax)
   }
-}
-
-function succeeds(work: () => boolean): boolean {
-  return attempt(work) === true
 }
