@@ -7,6 +7,7 @@ import { promisify } from 'node:util'
 import test from 'ava'
 import { temporaryFolder } from '../../helpers/temporary-folder.js'
 import { buildOld } from '../../rolling/old-build.js'
+import { LAST_RELEASE } from '../../rolling/releases.js'
 import { printed } from './programs.js'
 
 const run = promisify(execFile)
@@ -91,7 +92,20 @@ test('persist: a login and a logout survive a kill in the same turn, in files th
   t.deepEqual(modes, [0o700, 0o600, 0o600])
   t.is(await printed(TODAY, `${server} find('ann').invalidate(); crash()`), 'ann,bob')
   t.is(await printed(TODAY, `${server} await cluster.leave()`), 'bob')
-  t.deepEqual(readdirSync(journals), ['reserve'])
+  t.deepEqual(readdirSync(journals), ['image', 'reserve'])
+  t.is(statSync(path.join(journals, 'image')).mode & 0o777, 0o600)
+})
+
+test('persist: an image that the last release has outdated brings no session back, and is removed', async t => {
+  const old = pathToFileURL(path.join(await buildOld(LAST_RELEASE.commit), 'lib/index.js')).href
+  const persist = temporaryFolder()
+  const step = (library: string, code: string) => printed(library, serverOn(persist) + code)
+  const hasImage = (): boolean => readdirSync(path.join(persist, 'tribeline-journals')).includes('image')
+  await step(TODAY, `await logIn('ann'); await logIn('bob'); await cluster.leave()`)
+  t.is(await step(old, `await find('ann').invalidate(); await logIn('eve'); await cluster.leave()`), 'ann,bob')
+  t.true(hasImage())
+  t.is(await step(TODAY, 'crash()'), 'bob,eve')
+  t.false(hasImage())
 })
 
 test('persist: a logout that cannot be stored gets 503 and takes effect in memory, and logins go on', async t => {

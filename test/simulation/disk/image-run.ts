@@ -1,3 +1,4 @@
+import { MAX_AHEAD_MS } from '../../../lib/replication/model/hybrid-clock.js'
 import type { SessionStorage } from '../../../lib/replication/record-persistence.js'
 import { isRecordEntry, type PersistedCopy } from '../../../lib/replication/repair/persisted-copy.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
@@ -102,7 +103,8 @@ function* differences(copy: PersistedCopy, database: ReadonlyMap<string, Buffer>
     else {
       const laterMs = own.readDoubleLE(8) - entry.readDoubleLE(8)
       const wasRead = !own.subarray(16).equals(entry.subarray(16))
-      if (laterMs < -CLOCK_MS || laterMs > (wasRead ? UNANNOUNCED_MS : CLOCK_MS)) yield 'has a wrong idle time'
+      // A start from the database dates an access that has arrived late back to its stamp.
+      if (laterMs < -MAX_AHEAD_MS || laterMs > (wasRead ? UNANNOUNCED_MS : CLOCK_MS)) yield 'has a wrong idle time'
     }
   }
 }

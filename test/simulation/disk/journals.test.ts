@@ -1,6 +1,5 @@
 import test from 'ava'
 import { encodeFields } from '../../../lib/replication/messages/entry-codec.js'
-import { IMAGE } from './image-run.js'
 import { PersistHosts } from './persist-hosts.js'
 
 const HEADER = '=all'
@@ -164,7 +163,7 @@ test('journals: crashes and graceful stops leave no files behind but the image',
   for (let restarts = 0; restarts < 30; restarts++) {
     await hosts.logIn('a1')
     if (restarts % 3 === 2) await hosts.done(hosts.sim.node('a1').leave())
-    if (restarts % 3 === 2) t.deepEqual(journalsOf(hosts), [IMAGE])
+    if (restarts % 3 === 2) t.deepEqual(journalsOf(hosts), ['tribeline-journals/image'])
     else t.true(journalsOf(hosts).length <= 2)
     hosts.killAll()
     await hosts.sim.started('a1')
