@@ -144,7 +144,6 @@ test('an image is removed if the database cannot be written, which may need its 
 })
 
 const NO_IMAGE: Record<string, (hosts: Hosts) => DrainOptions | unknown> = {
-  'there is little room': hosts => void (hosts.folder().volume.room = { bytes: 30_000, error: 'ENOSPC' }),
   'its write fails': hosts =>
     void (hosts.folder().volume.fails = (call, file) => (call === 'write' && file === IMAGE ? 'EDQUOT' : undefined)),
   'the last write of the database fails': hosts => {
@@ -176,6 +175,18 @@ for (const [reason, prepare] of Object.entries(NO_IMAGE)) {
     t.is(await hosts.restart('a1'), 'database: current current')
   })
 }
+
+test('an image leaves room for the database', async t => {
+  const hosts = await Hosts.running('a1')
+  const { volume } = hosts.folder()
+  await hosts.stop(['a1'])
+  const { length } = volume.read(IMAGE)
+  for (const factor of [2, 4]) {
+    await hosts.started('a1')
+    volume.room = { bytes: factor * length, error: 'ENOSPC' }
+    t.is(await hosts.stop(['a1']), factor === 4)
+  }
+})
 
 test('no image is left with sessions that the shutdown has ended', async t => {
   const hosts = new Hosts(1)
