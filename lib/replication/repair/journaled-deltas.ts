@@ -1,9 +1,11 @@
 import { ProtocolError, SessionUnavailableError } from '../../base/errors.js'
+import { FieldReader } from '../../channel/wire/protobuf-reader.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Merger } from '../copy/merger.js'
-import { decodeMessage } from '../messages/message-codec.js'
+import { decodeMessage, isDelta } from '../messages/message-codec.js'
 import { OnDisk } from '../messages/messages.js'
 import type { Delta } from '../model/delta.js'
+import type { SeenSet } from '../model/seen-set.js'
 import { compareStamps } from '../model/stamp.js'
 
 /** What is left of some journals after a merge. */
@@ -53,9 +55,9 @@ export class JournaledDeltas {
     const unseen: [Delta, Uint8Array][] = []
     let unreadable = 0
     for (const entry of entries) {
-      const delta = deltaOf(entry)
+      const delta = deltaOf(entry, copy.seen)
       if (delta === undefined) unreadable++
-      else if (!copy.seen.has(delta.stamp.origin, delta.stamp.seq)) unseen.push([delta, entry])
+      else if (delta !== null) unseen.push([delta, entry])
     }
     // A delta has a later stamp than those it builds on, whichever journal has them.
     unseen.sort(([a], [b]) => compareStamps(a.stamp, b.stamp))
@@ -82,10 +84,16 @@ export class JournaledDeltas {
   }
 }
 
-function deltaOf(entry: Uint8Array): Delta | undefined {
+/** Null: the delta is in `seen`, as nearly all are. Only its dot is read then. */
+function deltaOf(entry: Uint8Array, seen?: SeenSet): Delta | null | undefined {
   try {
-    // The holder has merged nearly all deltas already, so their values are not worth a copy.
-    const message = decodeMessage(entry, 'lent')
+    if (!isDelta(entry)) return undefined
+    // After the kind of the message, the delta begins with its own kind, unless that is 0, then its origin and its number.
+    const reader = new FieldReader(entry, 2)
+    const end = reader.next(entry.length) && reader.nested()
+    while (reader.next(end) === 1) reader.skip()
+    if (seen?.has(reader.id(), reader.next(end) && reader.uint53())) return null
+    const message = decodeMessage(entry)
     return message.kind === 'delta' ? message.delta : undefined
   } catch (error) {
     if (error instanceof ProtocolError) return undefined

@@ -183,7 +183,7 @@ test('an image leaves room for the database', async t => {
   const { length } = volume.read(IMAGE)
   for (const factor of [2, 4]) {
     await hosts.started('a1')
-    volume.room = { bytes: factor * length, error: 'ENOSPC' }
+    volume.freeBytes = factor * length
     t.is(await hosts.stop(['a1']), factor === 4)
   }
 })

@@ -1,5 +1,8 @@
 import test from 'ava'
+import sinon from 'sinon'
+import { FieldReader } from '../../../lib/channel/wire/protobuf-reader.js'
 import { encodeFields } from '../../../lib/replication/messages/entry-codec.js'
+import { isDelta } from '../../../lib/replication/messages/message-codec.js'
 import { PersistHosts } from './persist-hosts.js'
 
 const HEADER = '=all'
@@ -169,6 +172,17 @@ test('journals: crashes and graceful stops leave no files behind but the image',
     await hosts.sim.started('a1')
   }
   t.is(hosts.sim.node('a1').sessions.size, 30)
+})
+
+test.serial('journals: the holder decodes only the deltas that it has not merged', async t => {
+  const hosts = await started('a1')
+  const text = sinon.spy(FieldReader.prototype, 'text')
+  t.teardown(() => text.restore())
+  const { sessions } = hosts.sim.node('a1')
+  void sessions.commit(sessions.find(await hosts.logIn('a1'))!.set('user', 'bob'))
+  t.true(journalBytes(hosts) > 0)
+  await hosts.sim.run(3_000)
+  t.deepEqual([journalBytes(hosts), text.thisValues.filter(({ bytes }) => isDelta(bytes)).length], [0, 0])
 })
 
 test('persist: the next holder writes only the sessions that differ', async t => {

@@ -56,6 +56,8 @@ export class SimVolume {
   fails: ((call: keyof FileSystem, file: string) => FileError | undefined) | undefined
   /** Writes beyond this room fail. Only a truncation frees some. */
   room: { bytes: number; readonly error: FileError } | undefined
+  /** What it reports as free, without a `room`. */
+  freeBytes: number = Infinity
   syncMs = 3
   readonly #random: SimRandom
   #root = new Inode()
@@ -176,7 +178,7 @@ export class SimVolume {
       remove: file => this.remove(checked('remove', file)),
       volumeBytes: (folder, part) => {
         checked('volumeBytes', folder)
-        return part === 'free' ? (this.room?.bytes ?? Infinity) : 0
+        return part === 'free' ? (this.room?.bytes ?? this.freeBytes) : 0
       },
     }
   }

@@ -54,15 +54,8 @@ export async function persistStorage(
   // A full disk must not stop the start. The disk meets that error again, and reports it.
   await identify().catch(error => (error instanceof InvalidOptionError ? Promise.reject(error) : undefined))
   const opened = isStandalone ? [await whenUnlocked(folder, open, clock)] : []
-  const shared = {
-    root: folder,
-    fs,
-    clock,
-    random,
-    folderId: () => id,
-    open: async () => opened.pop() ?? (await open()),
-  }
-  return { open: () => openPersistFolder({ ...deps, ...shared }) }
+  const shared = { ...deps, root: folder, fs, clock, random, folderId: () => id }
+  return { open: () => openPersistFolder({ ...shared, open: async () => opened.pop() ?? (await open()) }) }
 }
 
 /**
