@@ -56,6 +56,8 @@ export class SimVolume {
   fails: ((call: keyof FileSystem, file: string) => FileError | undefined) | undefined
   /** Writes beyond this room fail. Only a truncation frees some. */
   room: { bytes: number; readonly error: FileError } | undefined
+  /** What it reports as free, without a `room`. */
+  freeBytes: number = Infinity
   syncMs = 3
   readonly #random: SimRandom
   #root = new Inode()
@@ -174,9 +176,9 @@ export class SimVolume {
       },
       rename: (from, to) => this.rename(checked('rename', from), to),
       remove: file => this.remove(checked('remove', file)),
-      volumeBytes: folder => {
+      volumeBytes: (folder, part) => {
         checked('volumeBytes', folder)
-        return 0
+        return part === 'free' ? (this.room?.bytes ?? this.freeBytes) : 0
       },
     }
   }

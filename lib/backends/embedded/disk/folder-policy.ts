@@ -1,4 +1,5 @@
 import type { PersistedCopy } from '../../../replication/repair/persisted-copy.js'
+import type { ImageFile } from './image-file.js'
 import type { ScopeHeader } from './scope-header.js'
 
 /** How long a stop waits for a process that still has the database, and how long one may have it without a warning. */
@@ -19,16 +20,15 @@ export interface FolderPolicy {
   readonly startWaitMs: number
   /** What to report if an unexpected process has the lock. */
   readonly lockedByStranger: string
-  /** See {@link ScopeHeader}. */
+  /** See {@link ScopeHeader}. With journals, a member that stops may leave its last changes to the process with the lock. */
   readonly hasJournals: boolean
+  readonly image?: ImageFile
   /** Whether another process is known to have the lock, and to write for this one. */
   readonly isWrittenByPeer: boolean
   /** How long a stop waits for the lock, if the member has been leaving for `spentMs`. */
   stopWaitMs(spentMs: number): number
   /** `isReloading`: another process of this server runs. */
   mayBeLockedByPeer(isReloading: boolean): boolean
-  /** Whether a member that stops may leave its last changes to the process with the lock. `ask` finds out whether that has them. */
-  leaveToHolder(ask: (() => Promise<boolean>) | undefined): Promise<boolean>
   /** Called before a copy is restored. */
   begin(copy: PersistedCopy, state: () => DatabaseState): void
   /** Called when the copy has the database with this header. `inFile` may be an emptied one. @throws {PersistedFileError} */
@@ -50,7 +50,6 @@ export const OWN_FOLDER: FolderPolicy = {
   isWrittenByPeer: false,
   stopWaitMs: () => PREDECESSOR_MS,
   mayBeLockedByPeer: isReloading => isReloading,
-  leaveToHolder: async () => false,
   begin() {},
   adopt() {},
   release() {},

@@ -12,6 +12,7 @@ import { kindOf } from './files/file-errors.js'
 import { nodeFiles } from './files/node-files.js'
 import { FolderOwner } from './folder-owner.js'
 import { PREDECESSOR_MS } from './folder-policy.js'
+import { ImageFile } from './image-file.js'
 import { JournalFolder } from './journal/journal-folder.js'
 import { Reserve } from './journal/reserve.js'
 import { IDENTITY, makeFolder } from './level-folder.js'
@@ -42,24 +43,19 @@ export async function persistStorage(
     // Each time, because the folder may have been deleted.
     await identify()
     return await deps.open().catch(error => {
-      if (kindOf(error) === 'full' && new Reserve(new JournalFolder(fs, folder), random).releaseAll())
-        return deps.open()
-      throw error
+      if (kindOf(error) !== 'full') throw error
+      const journals = new JournalFolder(fs, folder)
+      new ImageFile(journals, clock).remove()
+      new Reserve(journals, random).releaseAll()
+      return deps.open()
     })
   }
   await loadLevel()
   // A full disk must not stop the start. The disk meets that error again, and reports it.
   await identify().catch(error => (error instanceof InvalidOptionError ? Promise.reject(error) : undefined))
   const opened = isStandalone ? [await whenUnlocked(folder, open, clock)] : []
-  const shared = {
-    root: folder,
-    fs,
-    clock,
-    random,
-    folderId: () => id,
-    open: async () => opened.pop() ?? (await open()),
-  }
-  return { open: () => openPersistFolder({ ...deps, ...shared }) }
+  const shared = { ...deps, root: folder, fs, clock, random, folderId: () => id }
+  return { open: () => openPersistFolder({ ...shared, open: async () => opened.pop() ?? (await open()) }) }
 }
 
 /**
