@@ -1,14 +1,27 @@
-type Plain = Record<string, unknown>
+/*
+ * A request that reads an object would have to encode it again to detect changes. For object literals, arrays and dates it is much
+ * cheaper to note their content when they are decoded, and to compare with that.
+ */
 
+/** The names and primitive values in an object, in their order, with marks for its structure. */
+export type Content = readonly unknown[]
+
+const [OBJECT, ARRAY, DATE, END] = [Symbol('object'), Symbol('array'), Symbol('date'), Symbol('end')]
 /** Deeper values are compared by their encoding. This also ends a cycle. */
 const DEPTH_MAX = 32
 
-/**
- * Whether a value is known to equal a decoded one. For object literals, arrays and dates, that is much cheaper to find out than by an
- * encoding. `bytes`: the encoded length of `decoded`. It bounds the work, because a value with references can be far larger as a tree.
- */
-export function isSameValue(value: unknown, decoded: unknown, bytes: number): boolean {
-  return compare(value, decoded, bytes, DEPTH_MAX) >= 0
+/** Undefined if the value is not plain, or if the result would be longer than `lengthMax`. References can make it huge. */
+export function contentOf(value: unknown, lengthMax: number): Content | undefined {
+  const content: unknown[] = []
+  return add(value, content, lengthMax, DEPTH_MAX) ? content : undefined
+}
+
+/** Whether a value has this content. */
+export function hasContent(value: unknown, content: Content): boolean {
+  const now = contentOf(value, content.length)
+  if (now?.length !== content.length) return false
+  for (let at = 0; at < now.length; at++) if (!Object.is(now[at], content[at])) return false
+  return true
 }
 
 /** Functions do not count. */
@@ -16,26 +29,20 @@ export function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null
 }
 
-/** Returns how many of the steps are left. Negative if the values differ, or the steps do not suffice. */
-function compare(value: unknown, decoded: unknown, steps: number, depth: number): number {
-  if (typeof decoded !== 'object' || decoded === null) return Object.is(value, decoded) ? steps - 1 : -1
-  const prototype = Object.getPrototypeOf(decoded)
-  if (depth === 0 || !isObject(value) || Object.getPrototypeOf(value) !== prototype) return -1
-  let left = steps - 1
-  if (prototype === Date.prototype) return (decoded as Date).getTime() === (value as Date).getTime() ? left : -1
-  if (prototype === Array.prototype) {
-    const items = decoded as unknown[]
-    if ((value as unknown[]).length !== items.length) return -1
-    for (let at = 0; at < items.length && left >= 0; at++)
-      left = compare((value as unknown[])[at], items[at], left, depth - 1)
-    return left
-  }
-  if (prototype !== Object.prototype) return -1
-  const names = Object.keys(decoded)
-  let at = 0
-  for (const name in value) {
-    if (name !== names[at++] || left < 0) return -1
-    left = compare((value as Plain)[name], (decoded as Plain)[name], left, depth - 1)
-  }
-  return at === names.length ? left : -1
+function add(value: unknown, content: unknown[], lengthMax: number, depth: number): boolean {
+  if (typeof value !== 'object' || value === null) return content.push(value) <= lengthMax
+  const prototype = depth > 0 && Object.getPrototypeOf(value)
+  if (prototype === Date.prototype) content.push(DATE, (value as Date).getTime())
+  else if (prototype === Array.prototype) {
+    const items = value as unknown[]
+    content.push(ARRAY)
+    for (let at = 0; at < items.length; at++) if (!add(items[at], content, lengthMax, depth - 1)) return false
+  } else if (prototype === Object.prototype) {
+    content.push(OBJECT)
+    for (const name in value) {
+      content.push(name)
+      if (!add(value[name as keyof object], content, lengthMax, depth - 1)) return false
+    }
+  } else return false
+  return content.push(END) <= lengthMax
 }

@@ -1,6 +1,6 @@
 import test from 'ava'
 import * as fc from 'fast-check'
-import { isSameValue } from '../../../../lib/sessions/session/plain-values.js'
+import { contentOf, hasContent } from '../../../../lib/sessions/session/plain-values.js'
 import { JSON_CODEC, OWN_CODEC } from '../../../../lib/sessions/session/session-codec.js'
 import { SessionDelta } from '../../../../lib/sessions/session/session-delta.js'
 
@@ -31,28 +31,35 @@ for (const [title, change] of Object.entries(CHANGES)) {
   })
 }
 
-test('a value is the same as its decoded copy if it is plain, and never the same as one with other bytes', t => {
+test('a change that is undone after its commit is written again', t => {
+  const delta = new SessionDelta(OWN_CODEC, new Map([['cart', OWN_CODEC.encode(cart())]]))
+  const { items } = delta.get('cart') as ReturnType<typeof cart>
+  items.push({})
+  delta.rebase(delta.writes('modified'))
+  items.pop()
+  t.deepEqual([delta.isClean, delta.writes('modified').size], [false, 1])
+})
+
+test('a plain value has the content of its copy, and never that of a value with other bytes', t => {
   const key = fc.constantFrom('a', 'b', '0', '__proto__', 'constructor')
-  const anything = fc.anything({ key, withDate: true, withMap: true, withSet: true })
-  const check = fc.property(
-    anything,
-    anything,
-    fc.jsonValue(),
-    fc.constantFrom(OWN_CODEC, JSON_CODEC),
-    (a, b, json, codec) => {
-      const isSame = (value: unknown, bytes: Uint8Array) => isSameValue(value, codec.decode(bytes), bytes.length)
-      const [bytes, plain] = [codec.encode([a]), codec.encode([json])]
-      const isRight = !isSame([b], bytes) || Buffer.compare(codec.encode([b]), codec.encode(codec.decode(bytes))) === 0
-      return isRight && isSame(codec.decode(plain), plain)
-    },
-  )
+  const anything = fc.anything({ key, withDate: true, withMap: true, withSet: true, maxKeys: 2 })
+  const codecs = fc.constantFrom(OWN_CODEC, JSON_CODEC)
+  const check = fc.property(anything, anything, fc.jsonValue(), codecs, (a, b, json, codec) => {
+    const isSame = (value: unknown, bytes: Uint8Array): boolean => {
+      const content = contentOf(codec.decode(bytes), 4 * bytes.length)
+      return content !== undefined && hasContent(value, content)
+    }
+    const [bytes, plain] = [codec.encode([a]), codec.encode([json])]
+    const isRight = !isSame([b], bytes) || Buffer.compare(codec.encode([b]), codec.encode(codec.decode(bytes))) === 0
+    return isRight && isSame(codec.decode(plain), plain)
+  })
   t.notThrows(() => fc.assert(check, { numRuns: 500 }))
 })
 
-test('the comparison of cycles, and of references that make a huge tree, ends at once', t => {
+test('cycles, and references that make a huge tree, have no content', t => {
   const cycle: unknown[] = []
   cycle.push(cycle, cycle)
   let huge: unknown[] = []
   for (let depth = 0; depth < 30; depth++) huge = [huge, huge, huge]
-  for (const value of [cycle, huge]) t.false(isSameValue(value, value, 1_000))
+  for (const value of [cycle, huge]) t.is(contentOf(value, 1_000), undefined)
 })
