@@ -9,7 +9,7 @@ import { POPULATION_MS } from './site-population.js'
 const RATE = 200
 const PASS_SECONDS = 10
 /** The compiler is quiet if no server's machine code exceeds its peak by more than `growth` in so many `rounds` in a row. */
-const WARM = { requests: 6_000, growth: 0.01, rounds: 3, roundsMax: 30 }
+const WARM = { requests: 6_000, growth: 0.01, rounds: 3, roundsMax: 40 }
 const SATURATED_REQUESTS = 10_000
 /** Single passes differ by a half. */
 const PASSES_LEAST = 9
