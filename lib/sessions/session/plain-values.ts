@@ -13,15 +13,13 @@ const DEPTH_MAX = 32
 /** Undefined if the value is not plain, or if the result would be longer than `lengthMax`. References can make it huge. */
 export function contentOf(value: unknown, lengthMax: number): Content | undefined {
   const content: unknown[] = []
-  return add(value, content, lengthMax, DEPTH_MAX) ? content : undefined
+  return walk(value, item => content.push(item) <= lengthMax, DEPTH_MAX) ? content : undefined
 }
 
 /** Whether a value has this content. */
 export function hasContent(value: unknown, content: Content): boolean {
-  const now = contentOf(value, content.length)
-  if (now?.length !== content.length) return false
-  for (let at = 0; at < now.length; at++) if (!Object.is(now[at], content[at])) return false
-  return true
+  let at = 0
+  return walk(value, item => at < content.length && Object.is(item, content[at++]), DEPTH_MAX)
 }
 
 /** Functions do not count. */
@@ -29,20 +27,16 @@ export function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null
 }
 
-function add(value: unknown, content: unknown[], lengthMax: number, depth: number): boolean {
-  if (typeof value !== 'object' || value === null) return content.push(value) <= lengthMax
+/** Passes each item of the content to `take`, until that returns false. Returns whether the value is plain, and all were taken. */
+function walk(value: unknown, take: (item: unknown) => boolean, depth: number): boolean {
+  if (typeof value !== 'object' || value === null) return take(value)
   const prototype = depth > 0 && Object.getPrototypeOf(value)
-  if (prototype === Date.prototype) content.push(DATE, (value as Date).getTime())
-  else if (prototype === Array.prototype) {
+  if (prototype === Date.prototype) return take(DATE) && take((value as Date).getTime())
+  if (prototype === Array.prototype && take(ARRAY)) {
     const items = value as unknown[]
-    content.push(ARRAY)
-    for (let at = 0; at < items.length; at++) if (!add(items[at], content, lengthMax, depth - 1)) return false
-  } else if (prototype === Object.prototype) {
-    content.push(OBJECT)
-    for (const name in value) {
-      content.push(name)
-      if (!add(value[name as keyof object], content, lengthMax, depth - 1)) return false
-    }
+    for (let at = 0; at < items.length; at++) if (!walk(items[at], take, depth - 1)) return false
+  } else if (prototype === Object.prototype && take(OBJECT)) {
+    for (const name in value) if (!take(name) || !walk(value[name as keyof object], take, depth - 1)) return false
   } else return false
-  return content.push(END) <= lengthMax
+  return take(END)
 }
