@@ -5,7 +5,6 @@ import type { Expiry } from '../invalidation/expiry.js'
 import { debug } from '../model/debug.js'
 import type { RecordKey } from '../model/record-key.js'
 import { type Digest, SeenSet } from '../model/seen-set.js'
-import { LargeValues } from '../records/large-values.js'
 import { PackedRecord } from '../records/packed-record.js'
 import { RecordBlock } from '../records/record-block.js'
 import type { TableImage } from '../records/table-image.js'
@@ -107,8 +106,7 @@ export class CopyImage {
   salvage(image: ImageReader, shiftMs: number, digest: Digest): void {
     const { idleClock, env } = this.#copy
     const [arena] = image.arenas
-    const large = new LargeValues()
-    large.all = image.large()
+    const large = image.large()
     this.#copy.donorSeen = SeenSet.from(digest)
     try {
       for (let slot = 0; arena !== undefined && slot < arena.slots; slot++) {

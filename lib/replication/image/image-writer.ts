@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import type { NumberArray } from '../../base/collections/image.js'
+import type { LargeList, LargeValues } from '../records/large-values.js'
 import type { RecordArena } from '../records/record-arena.js'
 import type { TableImage } from '../records/table-image.js'
 import { Section } from './image-format.js'
@@ -25,7 +26,7 @@ export class ImageWriter implements TableImage {
   readonly #values: (string | number)[] = []
   readonly #arrays: NumberArray[] = []
   readonly #arenas: Iterable<Buffer>[] = []
-  #large: (Uint8Array | undefined)[] = []
+  #large = new Map<number, LargeList>()
 
   constructor(memory: ArrayBuffer = new ArrayBuffer(0)) {
     this.#memory = memory
@@ -55,8 +56,8 @@ export class ImageWriter implements TableImage {
     return arena
   }
 
-  large(values: readonly (Uint8Array | undefined)[]): readonly (Uint8Array | undefined)[] {
-    this.#large = [...values]
+  large(values: LargeValues): LargeValues {
+    this.#large = new Map(values.lists)
     return values
   }
 
@@ -68,9 +69,11 @@ export class ImageWriter implements TableImage {
 
   /** The records come first, because they are of use even if the rest never arrives. */
   *frames(): Iterable<ImageFrame> {
-    for (const [number, value = new Uint8Array(0)] of this.#large.entries()) {
-      this.#large[number] = undefined
-      yield [Section.large, Buffer.from(value.buffer, value.byteOffset, value.length)]
+    for (const [slot, list] of this.#large) {
+      this.#large.delete(slot)
+      yield valuesFrame(Section.slot, [slot])
+      for (const value of list)
+        yield [Section.large, value ? Buffer.from(value.buffer, value.byteOffset, value.length) : Buffer.of()]
     }
     for (const [index, runs] of this.#arenas.entries()) for (const run of runs) yield [Section.arenas + index, run]
     for (const { buffer, byteOffset, byteLength } of this.#arrays)

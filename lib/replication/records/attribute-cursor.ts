@@ -12,12 +12,13 @@ const ATTRIBUTE = 0x1a
 const APPLIED = 0x22
 const VALUE = 0x32
 const LARGE = 0x38
-/** This field of an attribute exists only in memory. It replaces the value by its number among the `LargeValues`. */
+/** This field of an attribute exists only in memory. It replaces the value by its place in a `LargeList`. */
 export const LARGE_FIELD: number = LARGE >> 3
 
-/** One of 32 bits, by the length of a name. */
-export function lengthBit(name: string): number {
-  return 1 << textBytes(name)
+/** One of 32 bits, by the length and the last byte of a name. All bits if that byte is not known without encoding the name. */
+export function nameBit(name: string): number {
+  const last = name.charCodeAt(name.length - 1)
+  return last < 128 ? 1 << (textBytes(name) + last) : -1
 }
 
 /**
@@ -30,7 +31,7 @@ export class AttributeCursor {
   start = 0
   contentAt = 0
   end: number
-  /** Set by {@link findValue}: where the field of the value begins, where its bytes do, and its number if it is a large one. */
+  /** Set by {@link findValue}: where the field of the value begins, where its bytes do, and its place if it is a large one. */
   valueFieldAt = 0
   valueAt: number = NO_VALUE
   large = -1
@@ -54,16 +55,16 @@ export class AttributeCursor {
     this.#recordEnd = end
   }
 
-  /** Goes to the next attribute. Returns false after the last one. `lengths`: skips names whose {@link lengthBit} is not among them. */
-  next(lengths = -1): boolean {
+  /** Goes to the next attribute. Returns false after the last one. `bits`: it may skip names whose {@link nameBit} is not among them. */
+  next(bits = -1): boolean {
     const { bytes } = this
     for (let start = this.end; start < this.#recordEnd && bytes[start] === ATTRIBUTE; start = this.end) {
       let at = start + 1
       let length = 0
       for (let shift = 0, byte = 128; byte > 127; shift += 7) length |= ((byte = bytes[at++]!) & 127) << shift
       this.end = at + (length >>> 0)
-      // A shift takes only five bits, which are in the first byte of a varint.
-      if (((lengths >>> bytes[at + 1]!) & 1) === 0) continue
+      const short = bytes[at + 1]!
+      if (short < 128 ? ((bits >>> (short + bytes[at + 1 + short]!)) & 1) === 0 : bits === 0) continue
       this.start = start
       this.contentAt = at
       const nameLength = this.#varint(at + 1)
@@ -84,7 +85,7 @@ export class AttributeCursor {
   seek(name: string): boolean {
     const length = textBytes(name)
     this.end = this.#attributesAt
-    while (this.next(1 << length)) {
+    for (const bits = nameBit(name); this.next(bits);) {
       if (this.#nameEnd - this.#nameAt !== length) continue
       let same = 0
       while (same < length && name.charCodeAt(same) === this.bytes[this.#nameAt + same]) same++

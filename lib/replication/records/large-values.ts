@@ -1,38 +1,40 @@
-/** Values from this size on are not part of their record's block. A message sends them without a copy, too. */
-export const LARGE_BYTES = 8_192
+/** A record from this size on keeps its large values beside its block, so that a read or a small write does not copy them. */
+const RECORD_BYTES_MIN = 16_384
+const VALUE_BYTES_MIN = 2_048
+/** The measured memory of a value's objects. */
+const OVERHEAD_BYTES = 200
 
-/** The large values of records, each known by a number. They never change, so a read or a small write need not copy them. */
+/** The large values of one record. Its attributes refer to them by place. Neither the list nor a value ever changes. */
+export type LargeList = readonly (Uint8Array | undefined)[]
+
+/** The list of a record without large values. */
+export const NO_LARGE: LargeList = []
+
+/** Whether a value is kept beside the block of its record. */
+export function isLarge(valueBytes: number, recordBytes: number): boolean {
+  return valueBytes >= VALUE_BYTES_MIN && recordBytes >= RECORD_BYTES_MIN
+}
+
+/** The memory of a list. */
+export function bytesOfLarge(list: LargeList): number {
+  return list.reduce((sum, value) => sum + (value === undefined ? 0 : value.length + OVERHEAD_BYTES), 0)
+}
+
+/** The large values of all records, by the slots of their blocks. */
 export class LargeValues {
   bytes = 0
-  #values: (Uint8Array | undefined)[] = []
-  #free: number[] = []
+  readonly lists: Map<number, LargeList> = new Map()
 
-  /** All values at their numbers. The result is a new array. */
-  get all(): (Uint8Array | undefined)[] {
-    return this.#values.slice()
+  of(slot: number): LargeList {
+    return this.lists.size === 0 ? NO_LARGE : (this.lists.get(slot) ?? NO_LARGE)
   }
 
-  set all(values: readonly (Uint8Array | undefined)[]) {
-    this.#values = values.slice()
-    this.#free = [...values.keys()].filter(number => values[number] === undefined)
-    this.bytes = values.reduce((sum, value) => sum + (value?.length ?? 0), 0)
-  }
-
-  get(number: number): Uint8Array {
-    return this.#values[number]!
-  }
-
-  /** Returns the number of the value. It is copied if it is lent, or would keep much other memory alive. */
-  add(value: Uint8Array, isLent: boolean): number {
-    const number = this.#free.pop() ?? this.#values.length
-    this.#values[number] = isLent || 8 * value.length < 7 * value.buffer.byteLength ? new Uint8Array(value) : value
-    this.bytes += value.length
-    return number
-  }
-
-  delete(number: number): void {
-    this.bytes -= this.get(number).length
-    this.#values[number] = undefined
-    this.#free.push(number)
+  set(slot: number, list: LargeList): void {
+    const before = this.of(slot)
+    if (list === before) return
+    const bytes = bytesOfLarge(list)
+    this.bytes += bytes - bytesOfLarge(before)
+    if (bytes === 0) this.lists.delete(slot)
+    else this.lists.set(slot, list)
   }
 }

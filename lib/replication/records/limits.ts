@@ -17,6 +17,7 @@ export const RECORD_BYTES_MAX: number = 4 * 1024 * 1024
 interface Measured {
   readonly length: number
   readonly contentBytes: number
+  readonly count: number
   lengths(): Iterable<[name: string, length: number | undefined]>
 }
 
@@ -33,8 +34,9 @@ export function checkLimits(writes: DeltaWrites, record: Measured | undefined): 
     bytes += checkAttribute(writes.nameAt(place), value) + (value?.length ?? 0)
     if (value !== undefined) live++
   }
-  const namesAtMost = names + (record?.length ?? 0) / ATTRIBUTE_BYTES_MIN
-  if (namesAtMost <= ATTRIBUTES_MAX && bytes + (record?.contentBytes ?? 0) <= RECORD_BYTES_MAX) return
+  const isShort = record === undefined || names + record.length / ATTRIBUTE_BYTES_MIN <= ATTRIBUTES_MAX
+  const hasFew = names + (isShort ? 0 : record.count) <= ATTRIBUTES_MAX
+  if (hasFew && bytes + (record?.contentBytes ?? 0) <= RECORD_BYTES_MAX) return
   let added = live
   for (const [name, length] of record?.lengths() ?? []) {
     if (writes.has(name)) added -= length === undefined ? 0 : 1

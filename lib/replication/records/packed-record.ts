@@ -5,7 +5,7 @@ import { nest, nestedBytes } from '../../channel/wire/protobuf-writer.js'
 import type { RecordSnapshot } from '../model/delta.js'
 import type { RecordKey } from '../model/record-key.js'
 import { AttributeCursor } from './attribute-cursor.js'
-import type { LargeValues } from './large-values.js'
+import type { LargeList } from './large-values.js'
 import { type RecordSummary, readRecord, summarize } from './record-reader.js'
 
 /**
@@ -86,13 +86,13 @@ export class SplicedRecord extends PackedRecord {
   readonly #between: Buffer[] = []
   readonly #values: Uint8Array[] = []
 
-  constructor(record: PackedRecord, large: LargeValues) {
+  constructor(record: PackedRecord, large: LargeList) {
     const { source, ageMs, hash, start, end } = record
     super(source, ageMs, hash, start, end)
     let from = start
     for (const cursor = record.cursor(); cursor.next();) {
       if (!cursor.findValue() || cursor.large === -1) continue
-      const value = large.get(cursor.large)
+      const value = large[cursor.large]!
       const head = source.subarray(cursor.contentAt, cursor.valueFieldAt)
       const attribute = fieldStart(3, head.length + nestedBytes(value.length))
       this.#between.push(

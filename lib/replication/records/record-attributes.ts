@@ -1,6 +1,6 @@
 import { memoryOf, offsetOf } from '../../channel/wire/view.js'
 import { AttributeCursor } from './attribute-cursor.js'
-import type { LargeValues } from './large-values.js'
+import type { LargeList } from './large-values.js'
 
 /** After so many searches a map is made, so that reading all attributes of a record does not take quadratic time. */
 const SEARCHES_MAX = 48
@@ -10,15 +10,16 @@ export class RecordAttributes implements ReadonlyMap<string, Uint8Array> {
   readonly #cursor: AttributeCursor
   readonly #memory: ArrayBufferLike
   readonly #offset: number
+  readonly #large: LargeList
   #searches = 0
   #map: ReadonlyMap<string, Uint8Array> | undefined
 
-  /** `record` must not change any more. `large` is needed if it has large values, whose numbers hold only at this moment. */
-  constructor(record: Uint8Array, large?: LargeValues) {
+  /** `record` must not change any more. */
+  constructor(record: Uint8Array, large: LargeList) {
     this.#cursor = new AttributeCursor(record, 0, record.length)
     this.#memory = memoryOf(record)
     this.#offset = offsetOf(record)
-    if (large !== undefined) this.#map = this.#readAll(large)
+    this.#large = large
   }
 
   get size(): number {
@@ -55,19 +56,15 @@ export class RecordAttributes implements ReadonlyMap<string, Uint8Array> {
   }
 
   get #all(): ReadonlyMap<string, Uint8Array> {
-    return (this.#map ??= this.#readAll(undefined))
-  }
-
-  #readAll(large: LargeValues | undefined): ReadonlyMap<string, Uint8Array> {
+    if (this.#map !== undefined) return this.#map
     const map = new Map<string, Uint8Array>()
     const cursor = this.#cursor.rewind()
-    while (cursor.next())
-      if (cursor.findValue()) map.set(cursor.name, cursor.large === -1 ? this.#value() : large!.get(cursor.large))
-    return map
+    while (cursor.next()) if (cursor.findValue()) map.set(cursor.name, this.#value())
+    return (this.#map = map)
   }
 
   #value(): Uint8Array {
-    const { valueAt, end } = this.#cursor
-    return new Uint8Array(this.#memory, this.#offset + valueAt, end - valueAt)
+    const { valueAt, end, large } = this.#cursor
+    return large !== -1 ? this.#large[large]! : new Uint8Array(this.#memory, this.#offset + valueAt, end - valueAt)
   }
 }

@@ -16,9 +16,9 @@ import { varintBytes, writeVarint } from '../../channel/wire/varint.js'
 import { CONTEXT_MAX, type Context, type DeltaWrites, type RecordSnapshot } from '../model/delta.js'
 import { type RecordKey, seqOf } from '../model/record-key.js'
 import { type AccessStamp, compareStamps, NEVER, type Stamp } from '../model/stamp.js'
-import { type AttributeCursor, LARGE_FIELD, lengthBit } from './attribute-cursor.js'
+import { type AttributeCursor, LARGE_FIELD, nameBit } from './attribute-cursor.js'
 import { writeAccess } from './field-codec.js'
-import { LARGE_BYTES, type LargeValues } from './large-values.js'
+import { isLarge, type LargeList, NO_LARGE } from './large-values.js'
 import { RecordHash } from './record-hash.js'
 
 /** The longest field of an attribute without its name and value, and the longest field of the context. Each with a new origin. */
@@ -43,7 +43,7 @@ export interface RecordEdit {
 /** See `RecordBlock`. */
 interface OldRecord {
   readonly length: number
-  readonly hasLarge: boolean
+  readonly large: LargeList
   cursor(): AttributeCursor
 }
 
@@ -75,28 +75,33 @@ export class RecordMerge {
   names: string[] = NO_NAMES
   /** By how much the hash of the record has changed. */
   readonly hash: RecordHash
-  hasLarge = false
+  large: LargeList
   readonly #edit: RecordEdit
-  readonly #large: LargeValues | undefined
+  readonly #oldLarge: LargeList
+  /** About how large the result is, to decide which values are large. */
+  readonly #recordBytes: number
   #origins: readonly MemberId[] = NO_NAMES
   /** For each origin, its place in the list. Only if the list may get long. */
   readonly #places: Map<MemberId, number> | undefined
   /** The places of origins that nothing refers to any more. */
   #unused: number[] | undefined
 
-  /** Without `large`, all values stay in the record. */
-  constructor(edit: RecordEdit, large?: LargeValues, old?: OldRecord) {
+  /** `isWhole`: all values stay in the record. */
+  constructor(edit: RecordEdit, isWhole: boolean, old?: OldRecord) {
     const { key, writes, context } = edit
     const count = writes.size
+    this.large = this.#oldLarge = old?.large ?? NO_LARGE
     let most = (old?.length ?? 0) + ENTRY_BYTES_MAX * (count + context.length + 2)
-    for (let place = 0; place < count; place++) {
+    for (let place = 0; place < count; place++)
+      most += 3 * writes.nameAt(place).length + (writes.valueAt(place)?.length ?? 0)
+    this.#recordBytes = isWhole ? 0 : this.large.length > 0 ? Infinity : most
+    for (let place = 0; place < count && most > SCRATCH.length; place++) {
       const length = writes.valueAt(place)?.length ?? 0
-      most += 3 * writes.nameAt(place).length + (large === undefined || length < LARGE_BYTES ? length : 0)
+      if (isLarge(length, this.#recordBytes)) most -= length
     }
     const bytes = (this.bytes = most <= SCRATCH.length ? SCRATCH : Buffer.allocUnsafeSlow(most))
     const cursor = old?.cursor()
     this.#edit = edit
-    this.#large = large
     this.hash = new RecordHash(key)
     if (cursor === undefined) {
       const seq = seqOf(key)
@@ -109,7 +114,7 @@ export class RecordMerge {
     for (let place = 0; place < count; place++) this.#list(edit.stampAt(place).origin, cursor)
     for (const dot of context) this.#list(dot[0], cursor)
     const isMet = new Array<boolean | undefined>(count)
-    if (cursor !== undefined) this.#replaceAttributes(cursor, old!.hasLarge, isMet)
+    if (cursor !== undefined) this.#replaceAttributes(cursor, isMet)
     for (let place = 0; place < count; place++) if (isMet[place] !== true) this.#writeAttribute(place, false)
     for (const dot of context) {
       const place = this.#placeOf(dot[0])
@@ -151,39 +156,50 @@ export class RecordMerge {
   }
 
   /** Notes in `isMet` which attributes of the edit the old record has. */
-  #replaceAttributes(old: AttributeCursor, hadLarge: boolean, isMet: (boolean | undefined)[]): void {
+  #replaceAttributes(old: AttributeCursor, isMet: (boolean | undefined)[]): void {
     const { writes, stampAt } = this.#edit
     let from = old.end
-    let lengths = hadLarge ? -1 : 0
-    for (let place = writes.size - 1; place >= 0; place--) lengths |= lengthBit(writes.nameAt(place))
-    while (old.next(lengths)) {
+    let bits = 0
+    for (let place = writes.size - 1; place >= 0; place--) bits |= nameBit(writes.nameAt(place))
+    while (old.next(bits)) {
       const { name } = old
       const place = writes.placeOf(name)
       const stamp = place === -1 ? undefined : old.stamp
       if (place !== -1) isMet[place] = true
-      if (stamp === undefined || compareStamps(stampAt(place), stamp) <= 0) {
-        this.hasLarge ||= hadLarge && old.findValue() && old.large !== -1
-        continue
-      }
+      if (stamp === undefined || compareStamps(stampAt(place), stamp) <= 0) continue
       this.#copy(old, from, old.start)
       from = old.end
       this.hash.attribute(name, stamp)
       const hadValue = old.findValue()
-      if (old.large !== -1) this.#large?.delete(old.large)
+      if (old.large !== -1) this.#ownLarge()[old.large] = undefined
       this.#writeAttribute(place, hadValue)
     }
     this.#copy(old, from, old.end)
   }
 
+  /** The list for the result. Views may still have the old one. */
+  #ownLarge(): (Uint8Array | undefined)[] {
+    if (this.large === this.#oldLarge) this.large = [...this.large]
+    return this.large as (Uint8Array | undefined)[]
+  }
+
+  /** Returns the place of the value. It is copied if it is lent, or would keep much other memory alive. */
+  #addLarge(value: Uint8Array): number {
+    const list = this.#ownLarge()
+    const place = list.includes(undefined) ? list.indexOf(undefined) : list.length
+    list[place] = this.#edit.isLent || 8 * value.length < 7 * value.buffer.byteLength ? new Uint8Array(value) : value
+    return place
+  }
+
   #writeAttribute(place: number, hadValue: boolean): void {
     const { bytes } = this
-    const { writes, stampAt, isLent } = this.#edit
+    const { writes, stampAt } = this.#edit
     const name = writes.nameAt(place)
     const value = writes.valueAt(place)
     const stamp = stampAt(place)
     const { wallMs, counter, seq } = stamp
     const origin = this.#placeOf(stamp.origin)
-    const large = value !== undefined && value.length >= LARGE_BYTES ? this.#large?.add(value, isLent) : undefined
+    const large = value !== undefined && isLarge(value.length, this.#recordBytes) ? this.#addLarge(value) : undefined
     const valueBytes =
       value === undefined ? 0 : large === undefined ? nestedBytes(value.length) : 1 + varintBytes(large)
     const stampBytes = uintBytes(origin) + uintBytes(wallMs) + uintBytes(counter) + uintBytes(seq)
@@ -194,7 +210,6 @@ export class RecordMerge {
     if (large !== undefined) {
       bytes[at] = LARGE_FIELD << 3
       at = writeVarint(bytes, at + 1, large)
-      this.hasLarge = true
     } else if (value !== undefined) at = writeBytes(bytes, nest(bytes, at, 6, value.length), value)
     this.length = at
     this.hash.attribute(name, stamp)
@@ -208,7 +223,7 @@ export class RecordMerge {
 /** Packs a snapshot of a record with its age. */
 export function packSnapshot(snapshot: RecordSnapshot): Buffer {
   const { access, ageMs, limit } = snapshot
-  const { bytes, length } = new RecordMerge(editOf(snapshot, snapshot.context))
+  const { bytes, length } = new RecordMerge(editOf(snapshot, snapshot.context), true)
   const at = writeUint(bytes, writeAccess(bytes, length, 5, access), 6, ageMs)
   const record = bytes.subarray(0, limit === NEVER ? at : writeAccess(bytes, at, 7, limit))
   return bytes === SCRATCH ? Buffer.from(record) : record

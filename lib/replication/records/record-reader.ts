@@ -9,7 +9,7 @@ import { keyText, type RecordKey } from '../model/record-key.js'
 import { type AccessStamp, NEVER } from '../model/stamp.js'
 import { AttributeReader, ENTRIES_MAX, NO_VALUE, readApplied } from './attribute-reader.js'
 import { readAccess, readDot, readKey } from './field-codec.js'
-import { LARGE_BYTES } from './large-values.js'
+import { isLarge } from './large-values.js'
 import { RecordHash } from './record-hash.js'
 
 // Records stay packed in memory, and are read in place. That is 1.2 times as fast as protobufjs (`npm run bench -- codec`).
@@ -94,7 +94,7 @@ export function summarize(
     if (!isUsual) return undefined
     names.push(name)
     if (valueAt === NO_VALUE) removed.push(name)
-    else hasLarge ||= valueEnd - valueAt >= LARGE_BYTES
+    else hasLarge ||= isLarge(valueEnd - valueAt, end - start)
     latest = later(latest, stamp)
     parts?.attribute(name, stamp)
   }

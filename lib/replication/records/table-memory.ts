@@ -1,4 +1,4 @@
-import { LargeValues } from './large-values.js'
+import { LargeValues, NO_LARGE } from './large-values.js'
 import { PackedRecord } from './packed-record.js'
 import { RecordArena } from './record-arena.js'
 import { RecordBlock } from './record-block.js'
@@ -21,7 +21,7 @@ export interface RecordMemory {
 /** What the tables of one process can share. */
 export class TableMemory implements RecordMemory {
   readonly arena: RecordArena = new RecordArena()
-  readonly large: LargeValues = new LargeValues()
+  large: LargeValues = new LargeValues()
   readonly objectBytes = 0
   /** How many bytes of passivated records have been read. */
   diskBytes = 0
@@ -63,15 +63,14 @@ export class TableMemory implements RecordMemory {
   }
 
   image(image: TableImage): void {
-    const values = image.large(this.large.all)
-    if (image.isLoading) this.large.all = values
+    this.large = image.large(this.large)
     this.arena.image(image)
   }
 
   /** Frees a block and its large values. */
   free(slot: number): void {
     if (this.#lastPassivated?.slot === slot) this.#lastPassivated = undefined
-    for (const number of this.block(slot).largeNumbers()) this.large.delete(number)
+    this.large.set(slot, NO_LARGE)
     this.arena.delete(slot)
   }
 }

@@ -124,6 +124,10 @@ test('a record in an unusual form has no summary and is merged by its attributes
   const many = Array.from({ length: 40 }, (_, index): [string, AttributeState] => [`name${index}`, at(1)])
   t.not(new PackedRecord(byProtobuf({ ...from, attributes: many }), 0).summary, undefined)
   t.is(new PackedRecord(byProtobuf({ ...from, attributes: [...many, ['name3', at(2)]] }), 0).summary, undefined)
+  // The tag of the attribute has two bytes.
+  const usual = byProtobuf({ ...from, attributes: [['once', at(1)]] }).toString('hex')
+  const long = new PackedRecord(Buffer.from(usual.replace(`1210${A}1a`, `1210${A}9a00`), 'hex'), 0)
+  t.deepEqual([long.summary, recordOf(long.snapshot()).value('once')?.[0]], [undefined, 1])
   for (const bytes of ['', '0a00', '0a021001', 'ff', '12100000']) {
     const broken = new PackedRecord(Buffer.from(bytes, 'hex'), 0)
     t.throws(() => broken.summary, { instanceOf: ProtocolError })
@@ -175,7 +179,7 @@ test('if a packed record is cut off or changed and still has a summary, it can b
 
 test('a record is sent whole, and its large values are not copied', async t => {
   await fc.assert(
-    fc.property(snapshot, fc.array(fc.integer({ min: 8_000, max: 9_000 }), { maxLength: 3 }), (from, sizes) => {
+    fc.property(snapshot, fc.array(fc.integer({ min: 17_000, max: 18_000 }), { maxLength: 3 }), (from, sizes) => {
       const large = sizes.map((size, index): RecordSnapshot['attributes'][number] => [
         `large${index}`,
         { stamp: { wallMs: 1, counter: 0, origin: 'a'.repeat(32), seq: 1 }, value: new Uint8Array(size).fill(index) },
@@ -194,7 +198,7 @@ test('a record is sent whole, and its large values are not copied', async t => {
       t.is(end, room.length)
       t.is(loose.length, bytes.length)
       equal(t, Buffer.concat([...pieces, room.subarray(written)]), bytes)
-      const apart = [...record.attributes().values()].filter(value => value.length >= 8_192)
+      const apart = [...record.attributes().values()].filter(value => value.length >= 17_000)
       equal(
         t,
         pieces.filter((_, index) => index % 2 === 1),

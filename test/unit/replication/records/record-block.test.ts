@@ -23,7 +23,7 @@ const step = fc.record({
   key: fc.constantFrom(...[1, 2, 3].map(seq => `${ORIGINS[0]}#${seq}`)),
   access,
   names: fc.shuffledSubarray(NAMES),
-  length: fc.constantFrom(undefined, 0, 30, 31, 200, 8_191, 8_192),
+  length: fc.constantFrom(undefined, 0, 30, 31, 200, 2_047, 2_048, 6_000, 17_000),
 })
 
 const textOf = (pieces: Iterable<Uint8Array>): string => Buffer.concat([...pieces]).toString('latin1')
@@ -159,6 +159,14 @@ test('a write does not change a block that a snapshot of the arena will read', t
   const [now, later] = [textOf(read()), read()]
   join(table, write(6, 'clicks', Uint8Array.of(6)))
   t.is(textOf(later), now)
+})
+
+test('a block has no bytes of a value that was removed in place', t => {
+  const memory = new TableMemory()
+  const table = new RecordTable(memory)
+  join(table, write(2, 'token', Buffer.from('secret'.repeat(10))))
+  join(table, write(4, 'token', Buffer.alloc(0)))
+  t.notRegex(textOf(memory.arena.snapshot(array => array)), /secret/)
 })
 
 test('a view finds each of a thousand attributes', t => {
