@@ -83,15 +83,24 @@ export class AttributeCursor {
 
   /** Goes to the attribute with this name, if there is one. */
   seek(name: string): boolean {
-    const length = textBytes(name)
     this.end = this.#attributesAt
-    for (const bits = nameBit(name); this.next(bits);) {
-      if (this.#nameEnd - this.#nameAt !== length) continue
-      let same = 0
-      while (same < length && name.charCodeAt(same) === this.bytes[this.#nameAt + same]) same++
-      if (length === name.length ? same === length : this.name === name.toWellFormed()) return true
-    }
+    for (const bits = nameBit(name); this.next(bits);) if (this.hasName(name)) return true
     return false
+  }
+
+  /** Makes no string for an ASCII name. */
+  hasName(name: string): boolean {
+    const { bytes, nameLength } = this
+    for (let at = 0; at < nameLength; at++) {
+      const byte = bytes[this.#nameAt + at]!
+      if (byte > 127) return this.name === name.toWellFormed()
+      if (byte !== name.charCodeAt(at)) return false
+    }
+    return nameLength === name.length
+  }
+
+  get nameLength(): number {
+    return this.#nameEnd - this.#nameAt
   }
 
   get name(): string {

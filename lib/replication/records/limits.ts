@@ -13,12 +13,18 @@ export const VALUE_BYTES_MAX: number = 1024 * 1024
 /** Largest total of names and values in a record, in bytes. */
 export const RECORD_BYTES_MAX: number = 4 * 1024 * 1024
 
-/** The size of a record; see `RecordBlock`. */
+/** `names` includes removed attributes, and `live` does not. `bytes`: of all names and values. */
+export interface RecordSize {
+  names: number
+  live: number
+  bytes: number
+}
+
+/** See `RecordBlock`. */
 interface Measured {
   readonly length: number
   readonly contentBytes: number
-  readonly count: number
-  lengths(): Iterable<[name: string, length: number | undefined]>
+  measure(name?: string): RecordSize
 }
 
 /** No attribute takes fewer bytes in its record. */
@@ -34,16 +40,22 @@ export function checkLimits(writes: DeltaWrites, record: Measured | undefined): 
     bytes += checkAttribute(writes.nameAt(place), value) + (value?.length ?? 0)
     if (value !== undefined) live++
   }
-  const isShort = record === undefined || names + record.length / ATTRIBUTE_BYTES_MIN <= ATTRIBUTES_MAX
-  const hasFew = names + (isShort ? 0 : record.count) <= ATTRIBUTES_MAX
+  const hasFew = names + (record?.length ?? 0) / ATTRIBUTE_BYTES_MIN <= ATTRIBUTES_MAX
   if (hasFew && bytes + (record?.contentBytes ?? 0) <= RECORD_BYTES_MAX) return
   let added = live
-  for (const [name, length] of record?.lengths() ?? []) {
-    if (writes.has(name)) added -= length === undefined ? 0 : 1
-    else {
-      names++
-      live += length === undefined ? 0 : 1
-      bytes += textBytes(name) + (length ?? 0)
+  if (record !== undefined) {
+    const whole = record.measure()
+    names += whole.names
+    live += whole.live
+    bytes += whole.bytes
+    // So far, an attribute that is replaced counts twice.
+    if (live <= ATTRIBUTES_MAX && names <= NAMES_MAX && bytes <= RECORD_BYTES_MAX) return
+    for (const name of writes.keys()) {
+      const old = record.measure(name)
+      names -= old.names
+      live -= old.live
+      added -= old.live
+      bytes -= old.bytes
     }
   }
   if (added > 0 && live > ATTRIBUTES_MAX) throw new MessageTooLargeError('A record', live, ATTRIBUTES_MAX, 'attributes')

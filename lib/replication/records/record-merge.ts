@@ -24,7 +24,9 @@ import { RecordHash } from './record-hash.js'
 /** The longest field of an attribute without its name and value, and the longest field of the context. Each with a new origin. */
 const ENTRY_BYTES_MAX = 64
 /** Usual records are put together here. */
-const SCRATCH = Buffer.alloc(65_536)
+const SCRATCH = Buffer.alloc(2 ** 20)
+/** Up to so many written names are compared with the bytes of a stored one. */
+const COMPARED_MAX = 16
 const NO_NAMES: string[] = []
 
 /** What a delta or a snapshot brings to a record. */
@@ -162,14 +164,13 @@ export class RecordMerge {
     let bits = 0
     for (let place = writes.size - 1; place >= 0; place--) bits |= nameBit(writes.nameAt(place))
     while (old.next(bits)) {
-      const { name } = old
-      const place = writes.placeOf(name)
+      const place = placeIn(writes, old)
       const stamp = place === -1 ? undefined : old.stamp
       if (place !== -1) isMet[place] = true
       if (stamp === undefined || compareStamps(stampAt(place), stamp) <= 0) continue
       this.#copy(old, from, old.start)
       from = old.end
-      this.hash.attribute(name, stamp)
+      this.hash.attribute(writes.nameAt(place), stamp)
       const hadValue = old.findValue()
       if (old.large !== -1) this.#ownLarge()[old.large] = undefined
       this.#writeAttribute(place, hadValue)
@@ -218,6 +219,13 @@ export class RecordMerge {
     if (this.names === NO_NAMES) this.names = [name]
     else this.names.push(name)
   }
+}
+
+/** The place of a cursor's attribute among some writes, or -1. To decode each name of a record would take long. */
+function placeIn(writes: DeltaWrites, cursor: AttributeCursor): number {
+  if (writes.size > COMPARED_MAX) return writes.placeOf(cursor.name)
+  for (let place = writes.size - 1; place >= 0; place--) if (cursor.hasName(writes.nameAt(place))) return place
+  return -1
 }
 
 /** Packs a snapshot of a record with its age. */

@@ -47,6 +47,7 @@ export const SMALL_LIMITS: Readonly<Record<string, SmallValues>> = {
   // A number has up to 16 digits, and must stay in its block.
   'replication/records/large-values': { VALUE_BYTES_MIN: [17, 40], RECORD_BYTES_MIN: [1, 300] },
   'replication/records/record-attributes': { SEARCHES_MAX: [1, 4] },
+  'replication/records/record-merge': { COMPARED_MAX: [1] },
   'replication/records/record-arena': { SLAB_BYTES: [2_048, 8_192], SLACK_SLABS: [1], RUN_BYTES: [200, 1_000] },
   'replication/repair/digest-exchange': { PULL_DELTAS_MAX: [2, 8] },
   'replication/repair/missed-accesses': { RECORDS_MAX: [4, 16] },
