@@ -1,6 +1,8 @@
 /** A record from this size on keeps its large values beside its block, so that a read or a small write does not copy them. */
 const RECORD_BYTES_MIN = 16_384
 const VALUE_BYTES_MIN = 2_048
+/** In a record of four times that size, a quarter of that is large. Smaller values would take much more memory on their own. */
+const HUGE = 4
 /** The measured memory of a value's objects. */
 const OVERHEAD_BYTES = 200
 
@@ -12,7 +14,8 @@ export const NO_LARGE: LargeList = []
 
 /** Whether a value is kept beside the block of its record. */
 export function isLarge(valueBytes: number, recordBytes: number): boolean {
-  return valueBytes >= VALUE_BYTES_MIN && recordBytes >= RECORD_BYTES_MIN
+  if (recordBytes >= HUGE * RECORD_BYTES_MIN) return HUGE * valueBytes >= VALUE_BYTES_MIN
+  return recordBytes >= RECORD_BYTES_MIN && valueBytes >= VALUE_BYTES_MIN
 }
 
 /** The memory of a list. */

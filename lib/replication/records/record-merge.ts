@@ -18,7 +18,7 @@ import { type RecordKey, seqOf } from '../model/record-key.js'
 import { type AccessStamp, compareStamps, NEVER, type Stamp } from '../model/stamp.js'
 import { type AttributeCursor, LARGE_FIELD, nameBit } from './attribute-cursor.js'
 import { writeAccess } from './field-codec.js'
-import { isLarge, type LargeList, NO_LARGE } from './large-values.js'
+import { bytesOfLarge, isLarge, type LargeList, NO_LARGE } from './large-values.js'
 import { RecordHash } from './record-hash.js'
 
 /** The longest field of an attribute without its name and value, and the longest field of the context. Each with a new origin. */
@@ -96,7 +96,7 @@ export class RecordMerge {
     let most = (old?.length ?? 0) + ENTRY_BYTES_MAX * (count + context.length + 2)
     for (let place = 0; place < count; place++)
       most += 3 * writes.nameAt(place).length + (writes.valueAt(place)?.length ?? 0)
-    this.#recordBytes = isWhole ? 0 : this.large.length > 0 ? Infinity : most
+    this.#recordBytes = isWhole ? 0 : most + bytesOfLarge(this.large)
     for (let place = 0; place < count && most > SCRATCH.length; place++) {
       const length = writes.valueAt(place)?.length ?? 0
       if (isLarge(length, this.#recordBytes)) most -= length

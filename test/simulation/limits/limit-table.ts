@@ -45,7 +45,7 @@ export const SMALL_LIMITS: Readonly<Record<string, SmallValues>> = {
   'replication/outbox': { BYTES_MAX: [100, 1_000] },
   'replication/records/bucket-index': { SORTED_MAX: [1] },
   // A number has up to 16 digits, and must stay in its block.
-  'replication/records/large-values': { VALUE_BYTES_MIN: [17, 40], RECORD_BYTES_MIN: [1, 300] },
+  'replication/records/large-values': { VALUE_BYTES_MIN: [68, 100], RECORD_BYTES_MIN: [1, 300] },
   'replication/records/record-attributes': { SEARCHES_MAX: [1, 4] },
   'replication/records/record-merge': { COMPARED_MAX: [1] },
   'replication/records/record-arena': { SLAB_BYTES: [2_048, 8_192], SLACK_SLABS: [1], RUN_BYTES: [200, 1_000] },
