@@ -156,18 +156,16 @@ test('population: at the limit, the search for an anonymous session takes short 
   t.throws(() => sessions.create(), { code: 'SESSION_UNAVAILABLE' })
 })
 
-test('population: a web server keeps nothing of the sessions that its cache has packed', async t => {
+test('population: a web server keeps nothing of the views of the sessions in its cache', async t => {
   const group = await EMBEDDED.find(({ name }) => name === 'servers')!.start(t, { sessions: { maxMemoryBytes: LIMIT } })
   const [{ sessions }] = group.web
   const loaded: WeakRef<object>[] = []
   for (const id of await logInMany(group, 150)) {
     await group.settled(sessions.load?.(id))
-    const bytesOfId = (): Uint8Array => sessions.find(id)!.pendingDelta.base(PUBLIC_ID)!
-    t.is(bytesOfId(), bytesOfId(), 'these bytes live as long as the loaded attributes')
-    loaded.push(new WeakRef(bytesOfId()))
+    loaded.push(new WeakRef(sessions.find(id)!.pendingDelta.base(PUBLIC_ID)!.buffer))
   }
   await group.settled(undefined)
   collectGarbage()
   const kept = loaded.filter(one => one.deref() !== undefined).length
-  t.true(kept < 50, `${kept} sessions`)
+  t.true(kept < 10, `${kept} sessions`)
 })

@@ -161,12 +161,14 @@ test('a write does not change a block that a snapshot of the arena will read', t
   t.is(textOf(later), now)
 })
 
-test('a block has no bytes of a value that was removed in place', t => {
+test('a write leaves no old bytes in its block, also not behind the record', t => {
   const memory = new TableMemory()
   const table = new RecordTable(memory)
-  join(table, write(2, 'token', Buffer.from('secret'.repeat(10))))
-  join(table, write(4, 'token', Buffer.alloc(0)))
-  t.notRegex(textOf(memory.arena.snapshot(array => array)), /secret/)
+  join(table, write(2, 'token', Buffer.from('secret')))
+  const slot = 0
+  memory.arena.get(slot).write('old', memory.arena.length(slot) - 3)
+  join(table, write(4, 'token', Buffer.from('public')))
+  t.notRegex(textOf([memory.arena.get(slot)]), /secret|old/)
 })
 
 test('a view finds each of a thousand attributes', t => {
