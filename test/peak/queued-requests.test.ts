@@ -360,7 +360,8 @@ test.serial('direct calls take effect at once and in their order', async t => {
 test.serial('the wait in the queue lowers the weight for rebalancing', async t => {
   const cluster = await start(t, { rebalance: { waitMs: 1_000 } })
   const before = cluster.rebalancer!.stats().weight
-  await backlog(cluster, 60)
+  // The wait must exceed its limit for longer than a round of 5 s, wherever that begins.
+  await backlog(cluster, 70)
   t.true(cluster.rebalancer!.stats().weight < before)
 })
 
