@@ -38,6 +38,8 @@ export function pauseConnection(request: IncomingMessage | undefined): (() => vo
   const response = pendingResponseOf(request)
   if (response === undefined || response.writableEnded) return undefined
   const { socket } = response.req
+  // The stand-in socket of an injected request can only be written to.
+  if (typeof socket.pause !== 'function') return undefined
   const waits = pauses.get(response) ?? new Set()
   const resume = (): void => void (waits.delete(resume) && waits.size === 0 && socket.resume())
   // Node resumes the socket at the end of the body. It reads again at that event, even if the stream is no longer flowing by then.
