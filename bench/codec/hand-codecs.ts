@@ -12,7 +12,7 @@ import type { Delta, RecordSnapshot } from '../../lib/replication/model/delta.js
 import { creationDot } from '../../lib/replication/model/record-key.js'
 import { NEVER } from '../../lib/replication/model/stamp.js'
 import { PackedRecord } from '../../lib/replication/records/packed-record.js'
-import { packSnapshot } from '../../lib/replication/records/record-merge.js'
+import { packSnapshot } from '../../lib/replication/records/record-packer.js'
 
 /** One way to encode and decode something. */
 export interface Codec {

@@ -182,6 +182,8 @@ type FromEnvironment<Options, Texts> = {
 export interface ResolvedClusterOptions extends ResolvedSessionsOptions {
   readonly channel: ChannelOptions
   readonly replication: ReplicaOptionsInput
+  /** Whether the application has set `replication.unpackedRecordsMax`, which then replaces the bound in bytes. */
+  readonly hasOwnUnpackedMax?: boolean
   readonly users: LoginPolicy
   /** Undefined: clients stay where they are. */
   readonly rebalance: Required<RebalanceOptions> | undefined
@@ -289,6 +291,7 @@ export function resolveClusterOptions(
       interceptors: interceptors ?? [dispatch(), tcpFailureDetector()],
     },
     replication: resolveReplicaOptions(remembering),
+    ...(replication?.unpackedRecordsMax !== undefined && { hasOwnUnpackedMax: true }),
     ...spread,
     ...(mode !== 'client' && resolvePersist(persist, sessions, mode === 'standalone')),
     users: resolveLoginPolicy(users, 'users.'),

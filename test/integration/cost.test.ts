@@ -24,8 +24,8 @@ const LOOKS_OUT = 3
 /** And for merging it elsewhere. */
 const LOOKS_IN = 1
 
-/** Heap that finding a session, setting an attribute of 64 B and committing it asks for. It is about 4,700 B. */
-const HEAP_OUT = 4_850
+/** Heap that finding a session, setting an attribute of 64 B and committing it asks for. It is about 2,720 B. */
+const HEAP_OUT = 2_750
 const WRITE_HEAP = fileURLToPath(new URL('../helpers/write-heap.js', import.meta.url))
 
 test('a small delta costs its bytes and a bounded overhead on the wire', async t => {

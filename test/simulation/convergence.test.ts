@@ -20,7 +20,7 @@ function node(name: MemberId, context?: ReadonlyMap<MemberId, number>, limit: Ac
     digest: () => [{ origin: 'c', base: 3, ranges: [] }],
     bucketHashes: () => [{ high: limit.wallMs, low: context === undefined ? 0 : 1 }],
     keys: () => (context === undefined ? [] : [KEY]),
-    inspect: () => context && { context, limit, snapshot: () => ({ key: KEY, attributes: [] }) },
+    inspect: () => context && { key: KEY, context, limit, attributes: { cells: [] } },
     isUpholding: () => false,
     seen: (origin: MemberId, seq: number) => origin === 'old' || (origin === 'c' && seq <= 3),
   }

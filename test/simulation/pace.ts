@@ -126,6 +126,7 @@ function drawBounds(random: SimRandom): ReplicaOptionsInput {
     chunkBytes: bound(49_152, 100, 500, 4_000),
     tombstonesMax: bound(100_000, 1, 5, 20),
     seenRangesMax: bound(1_024, 4, 8, 64),
+    unpackedRecordsMax: bound(20_000, 1, 8),
     originsMax: bound(128, 0),
     fetchesMax: bound(256, 1, 4),
     donationsMax: bound(2, 1),

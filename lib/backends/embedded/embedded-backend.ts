@@ -7,7 +7,7 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 import type { Dot } from '../../replication/model/stamp.js'
 import type { Outbox } from '../../replication/outbox.js'
 import type { MemberStorage } from '../../replication/record-persistence.js'
-import type { RecordMemory } from '../../replication/records/table-memory.js'
+import type { ObjectBudget, RecordMemory } from '../../replication/records/table-memory.js'
 import { AWAITED_MS } from '../../replication/repair/awaited-disks.js'
 import type { HandOverReport } from '../../replication/repair/hand-over.js'
 import { STUCK_MS } from '../../replication/repair/joining.js'
@@ -50,6 +50,8 @@ interface EmbeddedBackendDeps extends BackendContext {
   /** Undefined with `manager: 'delta'`. The member then takes the options from those that use partitions. */
   readonly options: PlacementOptions | undefined
   readonly replication: ReplicaOptionsInput
+  /** See `TableMemory`. */
+  readonly objectBudget?: ObjectBudget | undefined
   /** Collects the writes to partitions that this member owns. Undefined: they are sent at once. */
   readonly outbox: Outbox | undefined
   /** How many records of other members the near cache has. */
@@ -285,6 +287,7 @@ export class EmbeddedBackend implements SessionBackend {
       random,
       hybridClock: replicated.hybridClock,
       outbox: this.#deps.outbox,
+      objectBudget: this.#deps.objectBudget,
       openTopic: listener => this.#openTopic(listener),
       openRpc: handler => channel.rpc(PARTITIONS_TOPIC, handler),
       mayOpen: () => this.#replicated.replica.ready,

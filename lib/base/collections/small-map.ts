@@ -2,8 +2,6 @@
 export interface ReadonlySmallMap<V> extends ReadonlyMap<string, V> {
   nameAt(place: number): string
   valueAt(place: number): V
-  /** The place of a name, or -1. */
-  placeOf(name: string): number
 }
 
 /** Above this size, names are found by an index. */
@@ -43,10 +41,6 @@ export class SmallMap<V> implements ReadonlySmallMap<V> {
 
   valueAt(place: number): V {
     return this.#flat[2 * place + 1] as V
-  }
-
-  placeOf(name: string): number {
-    return this.#find(name) >> 1
   }
 
   get(name: string): V | undefined {

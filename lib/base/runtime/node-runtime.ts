@@ -52,12 +52,17 @@ export function createNodeRuntime(): Runtime {
   }
 }
 
+/** V8 does not report how much of the heap's limit is only for young objects. This is the largest default. */
+const YOUNG_BYTES = 192 * 2 ** 20
+
 /** How much memory this process may use. */
 export function memoryOfProcess(): NonNullable<Runtime['memoryLimits']> {
+  const heapBytes = getHeapStatistics().heap_size_limit
   return {
     // Without a limit, Node reports undefined, 0 or a huge number, depending on its version.
     processBytes: Math.min(process.constrainedMemory() || Infinity, totalmem()),
-    heapBytes: getHeapStatistics().heap_size_limit,
+    heapBytes,
+    freeHeapBytes: () => heapBytes - YOUNG_BYTES - getHeapStatistics().used_heap_size,
   }
 }
 

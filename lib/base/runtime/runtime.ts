@@ -219,5 +219,7 @@ export interface Runtime {
     readonly processBytes: number
     /** The limit of the JavaScript heap. */
     readonly heapBytes: number
+    /** How much of the heap is free for long-lived objects. Garbage counts as used. Unset: all of it. */
+    freeHeapBytes?(): number
   }
 }

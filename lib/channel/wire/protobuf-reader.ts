@@ -5,7 +5,7 @@ import { copyFrom } from './value-memory.js'
 import { memoryOf } from './view.js'
 
 /** The attribute names used last. */
-export const NAMES: StringInterner = new StringInterner(1_024)
+const NAMES: StringInterner = new StringInterner(1_024)
 /** The member ids used last. */
 export const IDS: IdTable = new IdTable(256)
 
@@ -20,8 +20,6 @@ export class FieldReader {
   readonly #bytes: Uint8Array
   readonly #length: number
   readonly lease: ValueLease
-  /** Whether a field number was written with more than one byte. */
-  hasLongTag = false
   #at: number
   #wire = 0
 
@@ -50,12 +48,7 @@ export class FieldReader {
       if (this.#at > end) throw new ProtocolError('A field runs over its message')
       return 0
     }
-    let tag = this.#bytes[this.#at]!
-    if (tag < 128) this.#at++
-    else {
-      tag = this.#varint32()
-      this.hasLongTag = true
-    }
+    const tag = this.#varint32()
     const wire = tag & 7
     this.#wire = wire
     const field = tag >>> 3
@@ -64,20 +57,25 @@ export class FieldReader {
   }
 
   uint32(): number {
-    if (this.#wire !== 0) throw wrongType()
+    this.#expect(0)
     return this.#varint32()
   }
 
   /** A whole number up to 2^53 - 1. */
   uint53(): number {
-    if (this.#wire !== 0) throw wrongType()
-    let value = 0
-    for (let scale = 1; scale < 2 ** 56; scale *= 128) {
-      if (this.#at >= this.#length) throw cutOff()
-      const byte = this.#bytes[this.#at++]!
+    this.#expect(0)
+    let byte = this.#byte()
+    if (byte < 128) return byte
+    let value = byte & 127
+    let scale = 128
+    for (let n = 1; n < 8; n++) {
+      byte = this.#byte()
       value += (byte & 127) * scale
-      if (byte < 128 && value <= Number.MAX_SAFE_INTEGER) return value
-      if (byte < 128) break
+      if (byte < 128) {
+        if (value > Number.MAX_SAFE_INTEGER) break
+        return value
+      }
+      scale *= 128
     }
     throw new ProtocolError('A number is too large')
   }
@@ -158,37 +156,39 @@ export class FieldReader {
   }
 
   #lengthOf(): number {
-    if (this.#wire !== 2) throw wrongType()
+    this.#expect(2)
     const length = this.#varint32()
     if (length > this.#length - this.#at) throw new ProtocolError('A length exceeds the message')
     return length
   }
 
+  #expect(wire: number): void {
+    if (this.#wire !== wire) throw new ProtocolError('A field has the wrong type')
+  }
+
   /** If the number is longer, only its lower 32 bits count, as in protobuf. */
   #varint32(): number {
-    let value = 0
-    for (let shift = 0; shift < 70; shift += 7) {
-      if (this.#at >= this.#length) throw cutOff()
-      const byte = this.#bytes[this.#at++]!
+    let byte = this.#byte()
+    if (byte < 128) return byte
+    let value = byte & 127
+    for (let shift = 7; shift < 70; shift += 7) {
+      byte = this.#byte()
       if (shift < 32) value |= (byte & 127) << shift
       if (byte < 128) return value >>> 0
     }
     throw new ProtocolError('A number does not end')
   }
 
+  #byte(): number {
+    if (this.#at >= this.#length) throw new ProtocolError('The message is cut off')
+    return this.#bytes[this.#at++] as number
+  }
+
   /** Moves on by `count` bytes. Returns the old place. */
   #advance(count: number): number {
     const at = this.#at
-    if (count > this.#length - at) throw cutOff()
+    if (count > this.#length - at) throw new ProtocolError('The message is cut off')
     this.#at = at + count
     return at
   }
-}
-
-function cutOff(): ProtocolError {
-  return new ProtocolError('The message is cut off')
-}
-
-function wrongType(): ProtocolError {
-  return new ProtocolError('A field has the wrong type')
 }

@@ -26,16 +26,18 @@ export class DeltaWriter {
 
   /** @throws {MessageTooLargeError} */
   create(writes: AttributeWrites, send?: WriteOptions): IssuedDelta {
-    const all = storable(writes)
+    const all = SmallMap.of(writes)
     checkLimits(all, undefined)
+    this.#copy.records.pack()
     return this.#issue('create', dotText({ origin: this.#origin(), seq: this.#copy.issued + 1 }), all, send)
   }
 
   /** Returns undefined if the record is not here or has expired. @throws {MessageTooLargeError} */
   write(key: RecordKey, writes: AttributeWrites, send?: WriteOptions): IssuedDelta | undefined {
+    this.#copy.records.pack()
     const record = this.#copy.visible(key)
     if (record === undefined) return undefined
-    const all = storable(writes)
+    const all = SmallMap.of(writes)
     checkLimits(all, record)
     return this.#issue('write', key, all, send)
   }
@@ -74,7 +76,8 @@ export class DeltaWriter {
   ): IssuedDelta {
     const { env, clock, records } = this.#copy
     // First, because a failed read of the disk must not use up a number.
-    const deps = records.get(key)?.context ?? NO_CONTEXT
+    const isOnlyRead = kind === 'invalidate' && !records.isPassivated(key)
+    const deps = (isOnlyRead ? records.recordView(key) : records.get(key))?.context ?? NO_CONTEXT
     const stamp = clock.stamp(env.clusterTime(), this.#origin(), ++this.#copy.issued)
     const delta: Delta =
       more === undefined ? { kind, key, stamp, deps, writes } : { kind, key, stamp, deps, writes, ...more }
@@ -91,13 +94,4 @@ export class DeltaWriter {
     }
     return { key, dot: stamp, stamp, bytes: bytesOf(encoded) }
   }
-}
-
-/** A record keeps its names in UTF-8, which cannot hold half of a surrogate pair. All members must hash the same name. */
-function storable(writes: AttributeWrites): DeltaWrites {
-  const all = SmallMap.of(writes)
-  for (let place = 0; place < all.size; place++)
-    if (!all.nameAt(place).isWellFormed())
-      return new SmallMap([...all].map(([name, one]) => [name.toWellFormed(), one]))
-  return all
 }

@@ -2,22 +2,13 @@ import { sameHash } from '../../base/collections/hash64.js'
 import { SmallMap } from '../../base/collections/small-map.js'
 import { copyOf } from '../../channel/wire/value-memory.js'
 import { encodeDelta } from '../messages/delta-codec.js'
-import {
-  type Context,
-  type Delta,
-  type DeltaWrites,
-  extended,
-  lastOf,
-  NO_CONTEXT,
-  type RecordSnapshot,
-} from '../model/delta.js'
+import type { Context, Delta, DeltaWrites, RecordSnapshot } from '../model/delta.js'
 import { creationDot, type RecordKey } from '../model/record-key.js'
 import { type AttributeWrites, maxInactiveMs } from '../model/record-store.js'
 import type { SeenSet } from '../model/seen-set.js'
 import { type AccessStamp, compareAccess, type Dot, NEVER } from '../model/stamp.js'
 import { PackedRecord } from '../records/packed-record.js'
-import type { RecordBlock } from '../records/record-block.js'
-import { editOf } from '../records/record-merge.js'
+import { noteAccess, type ReplicaRecord } from '../records/record.js'
 import type { LocalCopy } from './local-copy.js'
 import type { RepeatedRemovals } from './repeated-removals.js'
 
@@ -85,23 +76,22 @@ export class Merger {
       if (kind !== 'expire' && !this.#repeatedRemovals.isAnnounced(key)) this.#repeatedRemovals.add(key)
       return 'done'
     }
-    const before = known?.context ?? NO_CONTEXT
-    if (stamp.seq <= lastOf(before, stamp.origin)) return this.#finish(delta, message)
-    if (!this.#mayMerge(delta, known && before)) return 'fetch'
+    if (known?.hasApplied(stamp.origin, stamp.seq) === true) return this.#finish(delta, message)
+    if (!this.#mayMerge(delta, known)) return 'fetch'
     const now = copy.idleClock.recent
-    const { writes, limit = NEVER, isLent = false } = delta
-    const context = extended(before, stamp.origin, stamp.seq)
-    const merged = copy.merge(known, { key, writes, stampAt: () => stamp, context, limit, isLent }, now)
-    const { record } = merged
+    const record = known ?? copy.insert(key, now)
+    const created = known === undefined
+    const wasShown = copy.changing(record, created)
+    const names = record.applyDelta(delta)
     if (kind === 'expire') this.#defend(record, now)
     else {
-      record.use(stamp, now - Math.max(ageMs, copy.ageOf(stamp, record)) - (delta.idleMs ?? 0))
+      record.use(stamp, Math.max(ageMs, copy.ageOf(stamp, record)) + (delta.idleMs ?? 0), now)
       if (cause === 'local' && kind !== 'renew') record.usedHereAtMs = now
     }
     this.#finish(delta, message)
     copy.counters.applied++
-    const shown = copy.changed(key, merged, cause)
-    if (kind === 'expire' && shown === 'still' && !this.#isWrittenLater(key)) this.#objectToExpiry(key)
+    const shown = copy.changed(record, cause, created, wasShown, names)
+    if (kind === 'expire' && shown === 'still' && !isWrittenLater(record)) this.#objectToExpiry(key)
     return 'done'
   }
 
@@ -110,9 +100,9 @@ export class Merger {
   }
 
   /** Whether this member has all deltas of the record that the writer had seen. */
-  #mayMerge({ kind, deps }: Delta, context: Context | undefined): boolean {
+  #mayMerge(delta: Delta, record: ReplicaRecord | undefined): boolean {
     if (!this.#copy.options.rules.checkDeps) return true
-    return context === undefined ? kind === 'create' : deps.every(dot => dot[1] <= lastOf(context, dot[0]))
+    return record === undefined ? delta.kind === 'create' : record.satisfies(delta.deps)
   }
 
   #finish(delta: Delta, message = encodeDelta(delta)): Applied {
@@ -146,19 +136,19 @@ export class Merger {
     const isJudged = compareAccess(limit, known?.limit ?? NEVER) > 0 && compareAccess(snapshot.access, limit) <= 0
     const now = copy.idleClock.now()
     const lateMs = Math.max(0, copy.ageOf(snapshot.access, known) - snapshot.ageMs)
-    let context = known?.context ?? NO_CONTEXT
-    for (const [origin, seq] of snapshot.context) context = extended(context, origin, seq)
-    const merged = copy.merge(known, editOf(snapshot, context), now)
-    merged.record.use(snapshot.access, now - lateMs - snapshot.ageMs)
-    this.#defend(merged.record, now)
+    const record = known ?? copy.insert(key, now)
+    const created = known === undefined
+    const wasShown = copy.changing(record, created)
+    const names = record.join(snapshot, now - lateMs)
+    this.#defend(record, now)
     copy.markDots(key, creationDot(key), snapshot.context)
-    const shown = copy.changed(key, merged, 'remote')
-    if ((shown === 'again' || (shown === 'still' && isJudged)) && !this.#isWrittenLater(key)) this.#objectToExpiry(key)
+    const shown = copy.changed(record, 'remote', created, wasShown, names)
+    if ((shown === 'again' || (shown === 'still' && isJudged)) && !isWrittenLater(record)) this.#objectToExpiry(key)
     return true
   }
 
   /**
-   * Merges a record that came with a state transfer. A record that is new here is copied as it is.
+   * Merges a record that came with a state transfer. A record that is new here stays packed.
    *
    * @param closedOriginsDiffer - one member has closed an origin of which the other still knows deltas
    */
@@ -219,32 +209,20 @@ export class Merger {
    * Keeps a record that this member accessed within the idle limit, although the expiry covers an access with a later stamp. A
    * member that was cut off may have judged it by a clock that is ahead.
    */
-  #defend(record: RecordBlock, now: number): void {
+  #defend(record: ReplicaRecord, now: number): void {
     if (!record.isExpired) return
     const idleLimitMs = maxInactiveMs(record)
     if (idleLimitMs === undefined || now - record.usedHereAtMs >= idleLimitMs) return
     this.#copy.restamp(record, record.limit)
   }
 
-  /**
-   * Whether an attribute was written after the access that the expiry covers. This write shows the record again on every
-   * member. A touch alone does not, so this member must then send a delta.
-   */
-  #isWrittenLater(key: RecordKey): boolean {
-    const record = this.#copy.records.recordView(key)
-    if (record === undefined) return false
-    const { limit } = record
-    for (const cursor = record.cursor(); cursor.next();) if (compareAccess(cursor.stamp, limit) > 0) return true
-    return false
-  }
-
   /** Notes an access that came without a delta. An expired record stays hidden: the member that accessed it will object. */
   use(key: RecordKey, access: AccessStamp, ageMs: number): boolean {
     const copy = this.#copy
-    const record = copy.visible(key)
+    const record = copy.forAccess(key)
     if (record === undefined) return false
     const idleMs = Math.max(ageMs, copy.ageOf(access, record))
-    if (!record.use(access, copy.idleClock.now() - idleMs)) return false
+    if (!noteAccess(record, access, copy.idleClock.now() - idleMs)) return false
     copy.altered(key)
     return true
   }
@@ -274,4 +252,13 @@ export class Merger {
 function copied(writes: DeltaWrites): AttributeWrites {
   if (writes.size === 0) return writes
   return new SmallMap([...writes].map(([name, value]) => [name, value === undefined ? value : copyOf(value)]))
+}
+
+/**
+ * Whether an attribute was written after the access that the expiry covers. This write shows the record again on every
+ * member. A touch alone does not, so this member must then send a delta.
+ */
+function isWrittenLater({ attributes, limit }: ReplicaRecord): boolean {
+  for (const { stamp } of attributes.cells) if (compareAccess(stamp, limit) > 0) return true
+  return false
 }

@@ -1,5 +1,6 @@
 import { PER_TURN } from '../../base/runtime/in-turns.js'
 import type { ReplicaOptions } from '../model/options.js'
+import type { ObjectBudget } from '../records/table-memory.js'
 import { TableMemory } from '../records/table-memory.js'
 import { RecentDeltas } from './recent-deltas.js'
 
@@ -18,13 +19,15 @@ export interface LimitedCopy {
 /** Counts what several copies of one process use, so that a limit holds for all of them together. */
 export class SharedLimits {
   readonly recentDeltas: RecentDeltas
-  readonly records: TableMemory = new TableMemory()
+  readonly records: TableMemory
   readonly #copies = new Set<LimitedCopy>()
   #reads = 0
   /** `records.diskBytes` at the first call of {@link mayReadMore} in this turn. */
   #diskBytesBefore: number | undefined
 
-  constructor({ ringBytes }: Pick<ReplicaOptions, 'ringBytes'>) {
+  /** `objectBudget`: see `TableMemory`. */
+  constructor({ ringBytes }: Pick<ReplicaOptions, 'ringBytes'>, objectBudget?: ObjectBudget) {
+    this.records = new TableMemory(objectBudget)
     this.recentDeltas = new RecentDeltas(ringBytes)
   }
 

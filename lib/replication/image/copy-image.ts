@@ -1,12 +1,11 @@
-import { sameHash, xor, ZERO_HASH } from '../../base/collections/hash64.js'
+import { hashOf, sameHash, xor } from '../../base/collections/hash64.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import type { Merger } from '../copy/merger.js'
 import type { Expiry } from '../invalidation/expiry.js'
 import { debug } from '../model/debug.js'
 import type { RecordKey } from '../model/record-key.js'
 import { type Digest, SeenSet } from '../model/seen-set.js'
-import { PackedRecord } from '../records/packed-record.js'
-import { RecordBlock } from '../records/record-block.js'
+import { LoadedBlocks, RecordBlock } from '../records/record-block.js'
 import type { TableImage } from '../records/table-image.js'
 import { checkImage, LAYOUT, type Obstacle } from './image-format.js'
 import { ImageReader } from './image-reader.js'
@@ -70,7 +69,7 @@ export class CopyImage {
     return bytes <= (this.tables?.bytesMax ?? 0)
   }
 
-  /** Without `memory`, the image only shows how much of that is needed. */
+  /** The image is only valid if all records are packed. Without `memory`, it shows how much of that is needed. */
   save(memory?: ArrayBuffer): ImageWriter {
     const image = new ImageWriter(memory)
     this.#pass(image)
@@ -103,16 +102,14 @@ export class CopyImage {
   }
 
   /** Merges the records of an incomplete image one by one. `digest` is the donor's, so that they leave room in the seen-set. */
-  salvage(image: ImageReader, shiftMs: number, digest: Digest): void {
-    const { idleClock, env } = this.#copy
-    const [arena] = image.arenas
-    const large = image.large()
+  salvage({ arenas: [arena] }: ImageReader, shiftMs: number, digest: Digest): void {
+    const { idleClock, records, env } = this.#copy
     this.#copy.donorSeen = SeenSet.from(digest)
     try {
       for (let slot = 0; arena !== undefined && slot < arena.slots; slot++) {
         if (!arena.has(slot)) continue
-        const { bytes, ageMs, hash } = new RecordBlock({ arena, large }, slot).outgoing(idleClock.now() - shiftMs)
-        this.#merger.mergePacked(new PackedRecord(bytes, ageMs, hash))
+        this.#merger.mergePacked(new RecordBlock(arena, slot).outgoing(idleClock.now() - shiftMs))
+        records.pack()
       }
     } catch (error) {
       debug('%s discards the rest of an image: %O', env.name, error)
@@ -139,17 +136,17 @@ export class CopyImage {
 
   /** If the image is discarded later, its entries stay in the timer wheel, which skips outdated ones. */
   #adoptBlocks(shiftMs: number): void {
-    const { records, idleClock, expired, buckets } = this.#copy
+    const { records, limits, idleClock, expired, buckets } = this.#copy
+    const blocks = new LoadedBlocks(limits.records.arena)
     const now = idleClock.now()
-    let total = ZERO_HASH
     for (let row = 0; row < records.rows; row++) {
-      const record = records.viewAt(row)
-      if (record === undefined) continue
-      checkImage(record.adopt(shiftMs, now))
-      total = xor(total, record.hash)
-      this.#expiry.fileLoaded(row, record, shiftMs, now)
+      const slot = records.slotAt(row)
+      if (slot === undefined) continue
+      checkImage(blocks.adopt(slot, shiftMs, now))
+      this.#expiry.fileLoaded(row, blocks, shiftMs, now)
     }
-    for (const [key] of expired.entries()) total = xor(total, records.recordView(key)!.hash)
+    let total = hashOf(blocks.hashes[0]!, blocks.hashes[1]!)
+    for (const [key] of expired.entries()) total = xor(total, records.hash(key)!)
     checkImage(sameHash(total, buckets.total))
   }
 

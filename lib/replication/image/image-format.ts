@@ -1,14 +1,13 @@
 import { ProtocolError } from '../../base/errors.js'
 
 /** Increase it when a table changes what it saves. Releases never exchange images, so it only tells apart the builds between them. */
-export const LAYOUT = 6
+export const LAYOUT = 5
 
 /**
  * An image is a stream of frames. The first byte of each names its section. The blocks of each arena are a section of their own,
- * from `arenas` on. The first arena has the records. If one has large values, a frame names its `slot`, and a frame
- * follows for each place of its list. A free place is empty.
+ * from `arenas` on. The first arena has the records.
  */
-export const Section = { known: 0, start: 1, values: 2, array: 3, end: 4, slot: 5, large: 6, arenas: 7 } as const
+export const Section = { known: 0, start: 1, values: 2, array: 3, end: 4, arenas: 5 } as const
 
 /**
  * Adds a frame to the checksum of an image. No member parses all records, so only the checksum shows damage to them. It is a weighted sum,

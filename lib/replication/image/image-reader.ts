@@ -1,7 +1,6 @@
 import type { Buffer } from 'node:buffer'
 import type { NumberArray } from '../../base/collections/image.js'
 import type { RecordKey } from '../model/record-key.js'
-import { LargeValues } from '../records/large-values.js'
 import { RecordArena } from '../records/record-arena.js'
 import type { TableImage } from '../records/table-image.js'
 import { checkImage, Section } from './image-format.js'
@@ -17,7 +16,6 @@ export class ImageReader implements TableImage {
   /** See `ImageWriter.slots`. It bounds the memory that a damaged block can take. */
   slots = 0
   readonly #values: unknown[] = []
-  readonly #large: [slot: number, list: (Uint8Array | undefined)[]][] = []
   readonly #arrays: ArrayBuffer[] = []
   readonly #taken = { values: 0, arrays: 0, arenas: 0 }
   readonly #sampleChecks: ((key: RecordKey) => boolean)[] = []
@@ -27,9 +25,6 @@ export class ImageReader implements TableImage {
   add(section: number, bytes: Buffer): void {
     if (section === Section.values) this.#values.push(...JSON.parse(bytes.toString()))
     else if (section === Section.array) this.#arrays.push(new Uint8Array(bytes).buffer)
-    else if (section === Section.slot) this.#large.push([JSON.parse(bytes.toString())[0], []])
-    else if (section === Section.large)
-      this.#large.at(-1)![1].push(bytes.length === 0 ? undefined : new Uint8Array(bytes))
     else checkImage(this.#arenaAt(section - Section.arenas).append(bytes, Math.min(this.slots, SLOTS_MAX)))
   }
 
@@ -59,12 +54,6 @@ export class ImageReader implements TableImage {
 
   arena(): RecordArena {
     return this.#arenaAt(this.#taken.arenas++)
-  }
-
-  large(): LargeValues {
-    const values = new LargeValues()
-    for (const [slot, list] of this.#large) values.set(slot, list)
-    return values
   }
 
   check(isRight: () => boolean): void {

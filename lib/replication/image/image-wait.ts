@@ -114,12 +114,13 @@ export class ImageWait {
 
   /** Merges the records of an incomplete image, and the messages that have waited. The first reason stays. */
   end(obstacle: Obstacle): void {
-    const { idleClock } = this.#copy
+    const { idleClock, records } = this.#copy
     this.#obstacle ??= obstacle
     this.#incomplete?.salvage()
     this.#incomplete = undefined
     for (const { bytes, from, atMs } of this.#held.splice(0)) {
       this.#replay(decodeMessage(bytes), from, [bytes], idleClock.now() - atMs)
+      records.pack()
     }
   }
 }

@@ -1,6 +1,5 @@
 import { Buffer } from 'node:buffer'
 import type { NumberArray } from '../../base/collections/image.js'
-import type { LargeList, LargeValues } from '../records/large-values.js'
 import type { RecordArena } from '../records/record-arena.js'
 import type { TableImage } from '../records/table-image.js'
 import { Section } from './image-format.js'
@@ -26,7 +25,6 @@ export class ImageWriter implements TableImage {
   readonly #values: (string | number)[] = []
   readonly #arrays: NumberArray[] = []
   readonly #arenas: Iterable<Buffer>[] = []
-  #large = new Map<number, LargeList>()
 
   constructor(memory: ArrayBuffer = new ArrayBuffer(0)) {
     this.#memory = memory
@@ -56,11 +54,6 @@ export class ImageWriter implements TableImage {
     return arena
   }
 
-  large(values: LargeValues): LargeValues {
-    this.#large = new Map(values.lists)
-    return values
-  }
-
   check(): void {}
 
   checkSample(): void {}
@@ -69,12 +62,6 @@ export class ImageWriter implements TableImage {
 
   /** The records come first, because they are of use even if the rest never arrives. */
   *frames(): Iterable<ImageFrame> {
-    for (const [slot, list] of this.#large) {
-      this.#large.delete(slot)
-      yield valuesFrame(Section.slot, [slot])
-      for (const value of list)
-        yield [Section.large, value ? Buffer.from(value.buffer, value.byteOffset, value.length) : Buffer.of()]
-    }
     for (const [index, runs] of this.#arenas.entries()) for (const run of runs) yield [Section.arenas + index, run]
     for (const { buffer, byteOffset, byteLength } of this.#arrays)
       yield [Section.array, Buffer.from(buffer, byteOffset, byteLength)]

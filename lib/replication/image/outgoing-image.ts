@@ -3,6 +3,7 @@ import { PREFIX_BYTES } from '../../channel/wire/frame.js'
 import type { LocalCopy } from '../copy/local-copy.js'
 import { encodeFields, knownFields } from '../messages/entry-codec.js'
 import type { Known, ReplicationMessage } from '../messages/messages.js'
+import { copyBytes } from '../records/record-arena.js'
 import type { CopyImage } from './copy-image.js'
 import { checksumWith, INDEX_BYTES_MAX, type Obstacle, Section } from './image-format.js'
 import { type ImageFrame, type ImageWriter, valuesFrame } from './image-writer.js'
@@ -15,9 +16,9 @@ const BATCH = { pieces: 12, bytes: 6_000_000, ofQueue: 0.75, frames: 10_000 }
 const PIECE_BYTES_MIN = 1_024
 /** Large pieces cost less CPU. But on a slow link, they would show no progress for too long. So they follow only a fast response. */
 const LARGE = { chunks: 10, bytesPerMs: 250 }
-/** So much new memory is mapped in each step before the snapshot. */
-const STEP_BYTES = 8 * 2 ** 20
-/** After so many steps, the tables evidently grow faster than the memory for their snapshot. */
+/** The work of one step before the snapshot: records that are packed, and new memory. */
+const STEP = { records: 1_000, bytes: 8 * 2 ** 20 }
+/** After so many steps, writes evidently unpack the records as fast as they are packed. */
 const STEPS_MAX = 200
 /** More tombstones and expired records cannot be listed in a short turn. */
 const REMEMBERED_MAX = 100_000
@@ -90,12 +91,21 @@ export class OutgoingImage {
       this.#mappedBytes = 0
     }
     // The first write to new memory takes ten times as long as the next one.
-    new Uint8Array(this.#memory).fill(0, this.#mappedBytes, (this.#mappedBytes += STEP_BYTES))
-    if (this.#mappedBytes < this.#memory.byteLength) return undefined
+    new Uint8Array(this.#memory).fill(0, this.#mappedBytes, (this.#mappedBytes += STEP.bytes))
+    if (!this.#packSome() || this.#mappedBytes < this.#memory.byteLength) return undefined
     const image = this.#image.save(this.#memory)
     if (image.bytes <= this.#memory.byteLength) this.#frames = this.#framesOf(this.#firstFrames(image), image)
     this.#memory = new ArrayBuffer(0)
     return undefined
+  }
+
+  /** Returns whether all records are packed. */
+  #packSome(): boolean {
+    const { records, limits } = this.#copy
+    const leastBytes = limits.records.objectBytes - STEP.bytes
+    for (let count = 0; count < STEP.records && limits.records.objectBytes > leastBytes; count++)
+      if (!records.packOne()) return true
+    return false
   }
 
   /** They must be from the same turn as the snapshot. */
@@ -154,7 +164,7 @@ export class OutgoingImage {
       this.#batchMemory = larger
     }
     const memory = this.#batchMemory
-    bytes.copy(memory, memory.writeUInt8(section, memory.writeUInt32BE(1 + bytes.length, at)))
+    copyBytes(memory, memory.writeUInt8(section, memory.writeUInt32BE(1 + bytes.length, at)), bytes, 0, bytes.length)
     return end
   }
 }

@@ -5,7 +5,7 @@ import type { TouchEntry } from '../messages/messages.js'
 import type { RecordKey } from '../model/record-key.js'
 import { maxInactiveMs } from '../model/record-store.js'
 import type { AccessStamp } from '../model/stamp.js'
-import type { RecordBlock } from '../records/record-block.js'
+import type { RecordOutline } from '../records/record.js'
 
 /** Largest number of entries in one message. */
 const BATCH_MAX = 1_000
@@ -43,14 +43,14 @@ export class Touches {
   /** Notes an access. `ageMs`: how long ago it was. If a later one is known, nothing changes. */
   touch(key: RecordKey, ageMs: number): void {
     const { clock, env } = this.#copy
-    const record = this.#copy.visible(key)
+    const record = this.#copy.forAccess(key)
     const usedAtMs = this.#copy.idleClock.now() - ageMs
     if (record === undefined || usedAtMs < record.usedAtMs) return
     record.access = clock.access(env.clusterTime(), env.id)
     record.usedAtMs = usedAtMs
     record.usedHereAtMs = usedAtMs
     const unannouncedMs = usedAtMs - record.announcedAtMs
-    // The record would have to be searched for its idle limit.
+    // A packed record would have to be searched for its idle limit.
     if (unannouncedMs < this.#copy.options.granularityMinMs) return
     // Without an idle limit, the limits of a disk still go by the last access.
     const limit = maxInactiveMs(record) ?? Infinity
@@ -84,7 +84,7 @@ export class Touches {
   announce(keys: readonly RecordKey[]): void {
     const entries: TouchEntry[] = []
     for (const key of keys) {
-      const record = this.#copy.visible(key)
+      const record = this.#copy.forAccess(key)
       if (record === undefined) continue
       record.announcedAtMs = record.usedAtMs
       this.#copy.altered(key)
@@ -100,7 +100,7 @@ export class Touches {
     }
   }
 
-  entry(key: RecordKey, record: Pick<RecordBlock, 'access' | 'usedAtMs'>): TouchEntry {
+  entry(key: RecordKey, record: Pick<RecordOutline, 'access' | 'usedAtMs'>): TouchEntry {
     const ageMs = Math.max(0, Math.floor(this.#copy.idleClock.now() - record.usedAtMs))
     return { key, access: record.access, ageMs }
   }

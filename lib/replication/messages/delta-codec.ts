@@ -18,11 +18,13 @@ import {
   writeUint,
 } from '../../channel/wire/protobuf-writer.js'
 import { varintBytes, writeVarint } from '../../channel/wire/varint.js'
-import { CONTEXT_MAX, type Delta, type DeltaKind } from '../model/delta.js'
+import type { Delta, DeltaKind } from '../model/delta.js'
 import { type RecordKey, seqOf } from '../model/record-key.js'
 import { type AccessStamp, isTime } from '../model/stamp.js'
-import { checkedKey, readAccess, readGivenDot, writeAccess } from '../records/field-codec.js'
+import { checkedKey, readAccess, readGivenDot } from '../records/field-codec.js'
 import { NAME_BYTES_MAX, VALUE_BYTES_MAX } from '../records/limits.js'
+import { CONTEXT_MAX } from '../records/record.js'
+import { accessBytes, packAccess } from '../records/record-packer.js'
 
 /** The place of a kind is its number on the wire. */
 const KINDS: readonly DeltaKind[] = ['create', 'write', 'renew', 'invalidate', 'expire']
@@ -79,10 +81,6 @@ function deltaBytes({ kind, stamp, deps, writes, limit, idleMs = 0 }: Delta, isO
   return limit === undefined ? bytes + uintBytes(idleMs) : bytes + nestedBytes(accessBytes(limit))
 }
 
-function accessBytes({ origin, wallMs, counter }: AccessStamp): number {
-  return (origin === '' ? 0 : ID_FIELD_BYTES) + uintBytes(wallMs) + uintBytes(counter)
-}
-
 function pairBytes(name: string, value: Uint8Array | undefined): number {
   return nestedBytes(textBytes(name)) + (value === undefined ? 0 : nestedBytes(value.length))
 }
@@ -118,7 +116,7 @@ function writeDelta(
     at = nest(bytes, at, 2, value.length)
     if (value !== apart || place < writes.size - 1) at = writeBytes(bytes, at, value)
   }
-  return limit === undefined ? writeUint(bytes, at, 11, idleMs) : writeAccess(bytes, at, 10, limit)
+  return limit === undefined ? writeUint(bytes, at, 11, idleMs) : packAccess(bytes, at, 10, limit)
 }
 
 /** The parts of a record's key, seen from the member that writes the delta. */

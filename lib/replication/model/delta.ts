@@ -15,24 +15,6 @@ export function lastOf(context: Context, origin: MemberId): number {
   return 0
 }
 
-/** How many origins a context remembers. If one is forgotten, a member may have to fetch the whole record. */
-export const CONTEXT_MAX = 64
-
-/** A context that also has this delta. Its origin goes to the end, because the first one is forgotten first. */
-export function extended(context: Context, origin: MemberId, seq: number): Context {
-  const last = lastOf(context, origin)
-  if (seq < last) return context
-  const grows = last === 0 && context.length < CONTEXT_MAX
-  const dots = new Array<Context[number]>(context.length + (grows ? 1 : 0))
-  let count = 0
-  for (let at = last === 0 && !grows ? 1 : 0; at < context.length; at++)
-    if (context[at]![0] !== origin) dots[count++] = context[at]!
-  dots[count] = [origin, seq]
-  // A record from another member could list an origin twice.
-  if (dots.length > count + 1) dots.length = count + 1
-  return dots
-}
-
 /** The attributes that one delta writes. Code that runs for every write reads them by place, which is faster. */
 export type DeltaWrites = ReadonlySmallMap<Uint8Array | undefined>
 

@@ -2,7 +2,9 @@
 export interface ReplicaStats extends ReplicaCounters {
   /** Records that have not expired. */
   readonly records: number
-  /** Memory outside the heap for the records, in bytes. */
+  /** Records that are kept as objects, including expired ones. */
+  readonly unpacked: number
+  /** Memory outside the heap for all other records, in bytes. */
   readonly packedBytes: number
   /** Invalidations that are remembered. */
   readonly tombstones: number

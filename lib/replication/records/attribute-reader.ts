@@ -1,7 +1,6 @@
 import { ProtocolError } from '../../base/errors.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { FieldReader } from '../../channel/wire/protobuf-reader.js'
-import { CONTEXT_MAX } from '../model/delta.js'
 import { isTime, type Stamp } from '../model/stamp.js'
 import { NAME_BYTES_MAX, VALUE_BYTES_MAX } from './limits.js'
 
@@ -21,8 +20,6 @@ export class AttributeReader {
   stamp: Stamp = NO_STAMP
   valueAt: number = NO_VALUE
   valueEnd = 0
-  /** Whether it begins with its name, and has only known fields, in their order. */
-  isUsual = true
   readonly #reader: FieldReader
   readonly #origins: readonly MemberId[]
   #count = 0
@@ -76,41 +73,26 @@ export class AttributeReader {
       else if (field === 5) seq = reader.uint53()
       else if (field === 6) this.valueAt = reader.pass(VALUE_BYTES_MAX)
       else reader.skip()
-      isInOrder &&= field > last && field <= 6 && (last > 0 || field === 1)
+      isInOrder &&= field > last
       if (field === 1) this.#stampAt = reader.at
       else if (field === 5) this.#stampEnd = reader.at
       else if (field === 6) this.valueEnd = reader.at
     }
-    this.isUsual = isInOrder
     if (!isInOrder) this.#stampEnd = this.#stampAt
     if (!isTime(wallMs, counter)) throw new ProtocolError('A stamp is out of range')
     this.stamp = { wallMs, counter, origin: originAt(this.#origins, index), seq: nonZero(seq) }
   }
 }
 
-/** Reads the last delta of one origin that the record contains. `before`: how many were read before it. */
-export function readApplied(reader: FieldReader, origins: readonly MemberId[], before: number): [MemberId, number] {
-  if (before === CONTEXT_MAX) throw new ProtocolError('Too long a context')
-  const end = reader.nested()
-  let index = 0
-  let seq = 0
-  for (let field = reader.next(end); field !== 0; field = reader.next(end)) {
-    if (field === 1) index = reader.uint32()
-    else if (field === 2) seq = reader.uint53()
-    else reader.skip()
-  }
-  return [originAt(origins, index), nonZero(seq)]
-}
-
 /** The origin that a record refers to by its place. @throws {ProtocolError} if there is none */
-function originAt(origins: readonly MemberId[], index: number): MemberId {
+export function originAt(origins: readonly MemberId[], index: number): MemberId {
   const id = origins[index]
   if (id === undefined || id === '') throw new ProtocolError('A member is referred to that is not listed')
   return id
 }
 
 /** Checks the number of a delta. @throws {ProtocolError} */
-function nonZero(seq: number): number {
+export function nonZero(seq: number): number {
   if (seq === 0) throw new ProtocolError('Numbers start at 1')
   return seq
 }

@@ -1,9 +1,8 @@
 import { ProtocolError } from '../../base/errors.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import type { FieldReader } from '../../channel/wire/protobuf-reader.js'
-import { writeId, writeUint } from '../../channel/wire/protobuf-writer.js'
 import type { RecordKey } from '../model/record-key.js'
-import { type AccessStamp, type Dot, isTime, NEVER } from '../model/stamp.js'
+import { type AccessStamp, type Dot, isTime } from '../model/stamp.js'
 
 /** Reads the key of a record. */
 export function readKey(reader: FieldReader): RecordKey {
@@ -57,16 +56,7 @@ export function readAccess(reader: FieldReader): AccessStamp {
     else reader.skip()
   }
   if (!isTime(wallMs, counter)) throw new ProtocolError('A stamp is out of range')
-  return wallMs === 0 && counter === 0 && origin === '' ? NEVER : { wallMs, counter, origin }
-}
-
-/** Writes the field of an access, and returns where it ends. */
-export function writeAccess(bytes: Uint8Array, start: number, field: number, access: AccessStamp): number {
-  const at = access.origin === '' ? start + 2 : writeId(bytes, start + 2, 1, access.origin)
-  const end = writeUint(bytes, writeUint(bytes, at, 2, access.wallMs), 3, access.counter)
-  bytes[start] = (field << 3) | 2
-  bytes[start + 1] = end - start - 2
-  return end
+  return { wallMs, counter, origin }
 }
 
 /** Reads an origin and the number of one of its deltas. @throws {ProtocolError} if one is missing */

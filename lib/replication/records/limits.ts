@@ -1,6 +1,7 @@
 import { MessageTooLargeError } from '../../base/errors.js'
 import { textBytes } from '../../channel/wire/protobuf-writer.js'
 import type { DeltaWrites } from '../model/delta.js'
+import type { ReplicaRecord } from './record.js'
 
 /** Largest number of attributes in a record. */
 export const ATTRIBUTES_MAX = 1_024
@@ -13,52 +14,26 @@ export const VALUE_BYTES_MAX: number = 1024 * 1024
 /** Largest total of names and values in a record, in bytes. */
 export const RECORD_BYTES_MAX: number = 4 * 1024 * 1024
 
-/** `names` includes removed attributes, and `live` does not. `bytes`: of all names and values. */
-export interface RecordSize {
-  names: number
-  live: number
-  bytes: number
-}
-
-/** See `RecordBlock`. */
-interface Measured {
-  readonly length: number
-  readonly contentBytes: number
-  measure(name?: string): RecordSize
-}
-
-/** No attribute takes fewer bytes in its record. */
-const ATTRIBUTE_BYTES_MIN = 6
-
 /** Checks the limits before a write. @throws {MessageTooLargeError} if the record would exceed one */
-export function checkLimits(writes: DeltaWrites, record: Measured | undefined): void {
-  let bytes = 0
-  let live = 0
-  let names = writes.size
-  for (let place = 0; place < names; place++) {
+export function checkLimits(writes: DeltaWrites, record: ReplicaRecord | undefined): void {
+  let names = record?.attributes.size ?? 0
+  let added = 0
+  let bytes = record?.bytes ?? 0
+  for (let place = 0; place < writes.size; place++) {
+    const name = writes.nameAt(place)
     const value = writes.valueAt(place)
-    bytes += checkAttribute(writes.nameAt(place), value) + (value?.length ?? 0)
-    if (value !== undefined) live++
+    const nameBytes = checkAttribute(name, value)
+    const size = value?.length ?? 0
+    const before = record?.attributes.get(name)
+    if (before === undefined) names++
+    if (value !== undefined) added += before?.value === undefined ? 1 : 0
+    else added -= before?.value === undefined ? 0 : 1
+    bytes += size + nameBytes - (before === undefined ? 0 : nameBytes + (before.value?.length ?? 0))
   }
-  const hasFew = names + (record?.length ?? 0) / ATTRIBUTE_BYTES_MIN <= ATTRIBUTES_MAX
-  if (hasFew && bytes + (record?.contentBytes ?? 0) <= RECORD_BYTES_MAX) return
-  let added = live
-  if (record !== undefined) {
-    const whole = record.measure()
-    names += whole.names
-    live += whole.live
-    bytes += whole.bytes
-    // So far, an attribute that is replaced counts twice.
-    if (live <= ATTRIBUTES_MAX && names <= NAMES_MAX && bytes <= RECORD_BYTES_MAX) return
-    for (const name of writes.keys()) {
-      const old = record.measure(name)
-      names -= old.names
-      live -= old.live
-      added -= old.live
-      bytes -= old.bytes
-    }
+  if (added > 0 && names > ATTRIBUTES_MAX) {
+    const live = added + (record?.live().size ?? 0)
+    if (live > ATTRIBUTES_MAX) throw new MessageTooLargeError('A record', live, ATTRIBUTES_MAX, 'attributes')
   }
-  if (added > 0 && live > ATTRIBUTES_MAX) throw new MessageTooLargeError('A record', live, ATTRIBUTES_MAX, 'attributes')
   if (names > NAMES_MAX) throw new MessageTooLargeError('A record', names, NAMES_MAX, 'names, removed ones included')
   if (bytes > RECORD_BYTES_MAX) throw new MessageTooLargeError('A record', bytes, RECORD_BYTES_MAX)
 }

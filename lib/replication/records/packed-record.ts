@@ -1,15 +1,17 @@
-import { Buffer } from 'node:buffer'
+import type { Buffer } from 'node:buffer'
 import type { Hash64 } from '../../base/collections/hash64.js'
+import { APART_BYTES } from '../../channel/wire/hot-frames.js'
 import { FieldReader } from '../../channel/wire/protobuf-reader.js'
-import { nest, nestedBytes } from '../../channel/wire/protobuf-writer.js'
+import { decodeNumber } from '../../channel/wire/text.js'
+import { memoryOf, offsetOf } from '../../channel/wire/view.js'
 import type { RecordSnapshot } from '../model/delta.js'
 import type { RecordKey } from '../model/record-key.js'
-import { AttributeCursor } from './attribute-cursor.js'
-import type { LargeList } from './large-values.js'
+import { ACCESS_BYTES_MAX } from './field-codec.js'
+import { copyBytes } from './record-arena.js'
 import { type RecordSummary, readRecord, summarize } from './record-reader.js'
 
 /**
- * A record as it is sent in a state transfer and stored on a disk: a `Record` of `replication.proto` without its
+ * A record as it is sent in a state transfer and kept outside the heap: a `Record` of `replication.proto` without its
  * age. It is copied as it is, because to unpack and pack it would be most of the work. `source` contains other bytes,
  * too.
  */
@@ -36,14 +38,20 @@ export class PackedRecord {
     return this.end - this.start
   }
 
-  /** How many bytes `write` does not copy. */
+  /** How many bytes `write` does not copy: those of a large record, except its end, which the next access overwrites. */
   get apartBytes(): number {
-    return 0
+    return this.length < APART_BYTES ? 0 : this.length - ACCESS_BYTES_MAX
   }
 
-  /** Copies the record to `start` and returns where it ends. For each value that it leaves out, it calls `leave` with the place. */
-  write(bytes: Buffer, start: number, _leave: (value: Uint8Array, at: number) => void): number {
-    return start + this.source.copy(bytes, start, this.start, this.end)
+  /**
+   * Copies the record to `start` and returns where it ends. A large record is not copied: `leave` is called with its
+   * bytes and the place where they belong.
+   */
+  write(bytes: Buffer, start: number, leave: (piece: Uint8Array, at: number) => void): number {
+    const copiedFrom = this.start + this.apartBytes
+    if (copiedFrom > this.start) leave(this.source.subarray(this.start, copiedFrom), start)
+    copyBytes(bytes, start, this.source, copiedFrom, this.end)
+    return start + this.end - copiedFrom
   }
 
   get bytes(): Buffer {
@@ -69,72 +77,23 @@ export class PackedRecord {
     return { ...readRecord(reader, this.end), ageMs: this.ageMs }
   }
 
-  /** The record must have a summary, or come from this member. */
-  cursor(): AttributeCursor {
-    return new AttributeCursor(this.source, this.start, this.end)
+  /** The value of an attribute. The record must have a summary. Valid only as long as `source` does not change. */
+  value(name: string): Uint8Array | undefined {
+    const at = this.#placeOf(name)
+    if (at === -1) return undefined
+    const { places } = this.#summary!
+    return new Uint8Array(memoryOf(this.source), offsetOf(this.source) + places[at]!, places[at + 1]! - places[at]!)
   }
 
-  /** The number that an attribute holds as text, or 0 without the attribute. */
+  /** The number that an attribute holds as text, or 0 without the attribute. Makes no object for the bytes. */
   number(name: string): number {
-    return this.cursor().number(name)
-  }
-}
-
-/** The record of a block with its large values put back. A message points to these, and does not copy them. */
-export class SplicedRecord extends PackedRecord {
-  /** The bytes before each value, and those after the last one. */
-  readonly #between: Buffer[] = []
-  readonly #values: Uint8Array[] = []
-
-  constructor(record: PackedRecord, large: LargeList) {
-    const { source, ageMs, hash, start, end } = record
-    super(source, ageMs, hash, start, end)
-    let from = start
-    for (const cursor = record.cursor(); cursor.next();) {
-      if (!cursor.findValue() || cursor.large === -1) continue
-      const value = large[cursor.large]!
-      const head = source.subarray(cursor.contentAt, cursor.valueFieldAt)
-      const attribute = fieldStart(3, head.length + nestedBytes(value.length))
-      this.#between.push(
-        Buffer.concat([source.subarray(from, cursor.start), attribute, head, fieldStart(6, value.length)]),
-      )
-      this.#values.push(value)
-      from = cursor.end
-    }
-    this.#between.push(source.subarray(from, end))
+    const at = this.#placeOf(name)
+    return at === -1 ? 0 : decodeNumber(this.source, this.#summary!.places[at], this.#summary!.places[at + 1])
   }
 
-  override get length(): number {
-    return this.#between.reduce((sum, { length }) => sum + length, this.apartBytes)
+  #placeOf(name: string): number {
+    const { summary } = this
+    const at = summary === undefined ? -1 : 2 * summary.all.indexOf(name)
+    return at < 0 || summary!.places[at] === -1 ? -1 : at
   }
-
-  override get apartBytes(): number {
-    return this.#values.reduce((sum, { length }) => sum + length, 0)
-  }
-
-  override write(bytes: Buffer, start: number, leave: (value: Uint8Array, at: number) => void): number {
-    let at = start
-    for (const [place, piece] of this.#between.entries()) {
-      at += piece.copy(bytes, at)
-      if (place < this.#values.length) leave(this.#values[place]!, at)
-    }
-    return at
-  }
-
-  override get bytes(): Buffer {
-    return Buffer.concat(this.#between.flatMap((piece, place) => [piece, ...this.#values.slice(place, place + 1)]))
-  }
-
-  override get summary(): RecordSummary | undefined {
-    return new PackedRecord(this.bytes, this.ageMs, this.hash).summary
-  }
-
-  override snapshot(): RecordSnapshot {
-    return new PackedRecord(this.bytes, this.ageMs).snapshot()
-  }
-}
-
-function fieldStart(field: number, length: number): Buffer {
-  const bytes = Buffer.allocUnsafe(6)
-  return bytes.subarray(0, nest(bytes, 0, field, length))
 }

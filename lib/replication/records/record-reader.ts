@@ -1,16 +1,16 @@
-import type { Hash64 } from '../../base/collections/hash64.js'
+import { type Hash64, ZERO_HASH } from '../../base/collections/hash64.js'
 import { ProtocolError } from '../../base/errors.js'
 import type { MemberId } from '../../channel/membership/member.js'
 import { FieldReader } from '../../channel/wire/protobuf-reader.js'
-import { ID_FIELD_BYTES } from '../../channel/wire/protobuf-writer.js'
+import { copyOf } from '../../channel/wire/value-memory.js'
 import type { AttributeState, Context, RecordSnapshot } from '../model/delta.js'
 import type { HybridTime } from '../model/hybrid-clock.js'
 import { keyText, type RecordKey } from '../model/record-key.js'
-import { type AccessStamp, NEVER } from '../model/stamp.js'
-import { AttributeReader, ENTRIES_MAX, NO_VALUE, readApplied } from './attribute-reader.js'
-import { readAccess, readDot, readKey } from './field-codec.js'
-import { isLarge } from './large-values.js'
-import { RecordHash } from './record-hash.js'
+import { NEVER, type Stamp } from '../model/stamp.js'
+import { AttributeReader, ENTRIES_MAX, NO_VALUE, nonZero, originAt } from './attribute-reader.js'
+import { ACCESS_BYTES_MAX, readAccess, readDot, readKey } from './field-codec.js'
+import { CONTEXT_MAX } from './record.js'
+import { attributeMix, keyMix, presenceMix } from './record-hash.js'
 
 // Records stay packed in memory, and are read in place. That is 1.2 times as fast as protobufjs (`npm run bench -- codec`).
 
@@ -24,11 +24,11 @@ export interface RecordSummary extends HybridTime {
   readonly context: Context
   /** Names of the attributes that have a value. */
   readonly names: readonly string[]
-  readonly access: AccessStamp
-  /** Where the field of the access begins. It is the last one. */
-  readonly accessAt: number
-  /** Whether a value is too large for the block of the record. */
-  readonly hasLarge: boolean
+  /** Names of all attributes. `places` has two numbers for each: where its value begins (-1: no value) and ends. */
+  readonly all: readonly string[]
+  readonly places: readonly number[]
+  /** The length of the last field if that is the last access. Otherwise 0. */
+  readonly accessLength: number
 }
 
 /** Reads the fields of a record up to `end`. */
@@ -61,7 +61,7 @@ export function readRecord(reader: FieldReader, end: number = reader.nested()): 
 let usual: readonly string[] = []
 
 /**
- * Reads a record without its values. Returns undefined if it has expired or if an `AttributeCursor` could not read it: use
+ * Reads a record without its values. Returns undefined if it has expired or is written in an unusual way: use
  * `readRecord` then. `known` is the record's hash if the sender included it, because to make it is most of the work.
  */
 export function summarize(
@@ -73,55 +73,120 @@ export function summarize(
   const reader = new FieldReader(source, start)
   if (reader.next(end) !== 1) return undefined
   const { origin, seq } = readDot(reader)
-  if (origin === '' || seq === 0 || reader.at !== start + 2 + source[start + 1]!) return undefined
+  if (origin === '' || seq === 0) return undefined
   const key = keyText(origin, seq)
-  const parts = known === undefined ? new RecordHash(key) : undefined
+  const ofKey = known === undefined ? keyMix(key) : ZERO_HASH
+  let { high, low } = known ?? presenceMix(key)
   const origins: MemberId[] = []
   const attribute = new AttributeReader(reader, origins)
   const names: string[] = []
-  const removed: string[] = []
+  const places: number[] = []
   const context: [MemberId, number][] = []
   let latest: HybridTime = NEVER
-  let hasLarge = false
-  let at = reader.at
-  let field = reader.next(end)
-  for (; field === 2; at = reader.at, field = reader.next(end)) {
-    readOrigin(reader, origins)
-    if (reader.at !== at + ID_FIELD_BYTES) return undefined
+  let accessLength = 0
+  for (let at = reader.at, field = reader.next(end); field !== 0; at = reader.at, field = reader.next(end)) {
+    if (field === 2) readOrigin(reader, origins)
+    else if (field === 3) {
+      const { name, stamp, valueAt, valueEnd } = attribute.read()
+      names.push(name)
+      places.push(valueAt, valueEnd)
+      latest = later(latest, stamp)
+      if (known !== undefined) continue
+      const mix = attributeMix(ofKey, name, stamp)
+      high ^= mix.high
+      low ^= mix.low
+    } else if (field === 4) context.push(readApplied(reader, origins, context.length))
+    else if (field === 5) {
+      latest = later(latest, readAccess(reader))
+      if (reader.at === end && end - at <= ACCESS_BYTES_MAX) accessLength = end - at
+    } else return undefined
   }
-  for (; field === 3; at = reader.at, field = reader.next(end)) {
-    const { name, stamp, valueAt, valueEnd, isUsual } = attribute.read()
-    if (!isUsual) return undefined
-    names.push(name)
-    if (valueAt === NO_VALUE) removed.push(name)
-    else hasLarge ||= isLarge(valueEnd - valueAt, end - start)
-    latest = later(latest, stamp)
-    parts?.attribute(name, stamp)
-  }
-  for (; field === 4; at = reader.at, field = reader.next(end))
-    context.push(readApplied(reader, origins, context.length))
-  if (field !== 5) return undefined
-  const access = readAccess(reader)
-  if (reader.next(end) !== 0 || reader.hasLongTag) return undefined
-  latest = later(latest, access)
   const isUsual = names.length === usual.length && names.every((name, place) => name === usual[place])
   if (!isUsual) {
     if (new Set(names).size < names.length) return undefined
     usual = names
   }
+  const all = usual
   return {
     key,
     origin,
     seq,
-    hash: known ?? parts!.total(),
+    hash: known ?? { high: high >>> 0, low: low >>> 0 },
     wallMs: latest.wallMs,
     counter: latest.counter,
     context,
-    names: removed.length === 0 ? usual : [...new Set(names).difference(new Set(removed))],
-    access,
-    accessAt: at,
-    hasLarge,
+    names: places.includes(NO_VALUE) ? all.filter((_, place) => places[2 * place] !== NO_VALUE) : all,
+    all,
+    places,
+    accessLength,
   }
+}
+
+/** A copy of one attribute's value in the packed record between `start` and `end`. */
+export function packedValue(bytes: Uint8Array, start: number, end: number, wanted: string): Uint8Array | undefined {
+  const reader = new FieldReader(bytes, start)
+  const found = findAttribute(reader, end, ({ name }) => name === wanted)
+  return found === undefined || found.valueAt === NO_VALUE ? undefined : reader.copyOf(found.valueAt, found.valueEnd)
+}
+
+/** As {@link packedValue}, for the stamp of the attribute. */
+export function packedStamp(bytes: Uint8Array, start: number, end: number, wanted: string): Stamp | undefined {
+  return findAttribute(new FieldReader(bytes, start), end, ({ name }) => name === wanted)?.stamp
+}
+
+/** The attributes of a packed record that have a value. They share one copy of the record. */
+export function packedAttributes(record: Uint8Array): ReadonlyMap<string, Uint8Array> {
+  const copy = copyOf(record)
+  const { buffer, byteOffset } = copy
+  const attributes = new Map<string, Uint8Array>()
+  findAttribute(new FieldReader(copy), copy.length, ({ name, valueAt, valueEnd }) => {
+    if (valueAt !== NO_VALUE) attributes.set(name, new Uint8Array(buffer, byteOffset + valueAt, valueEnd - valueAt))
+    return false
+  })
+  return attributes
+}
+
+/** The context of the packed record between `start` and `end`. */
+export function packedContext(bytes: Uint8Array, start: number, end: number): Context {
+  const reader = new FieldReader(bytes, start)
+  const origins: MemberId[] = []
+  const context: [MemberId, number][] = []
+  for (let field = reader.next(end); field !== 0; field = reader.next(end)) {
+    if (field === 2) readOrigin(reader, origins)
+    else if (field === 4) context.push(readApplied(reader, origins, context.length))
+    else reader.skip()
+  }
+  return context
+}
+
+function findAttribute(
+  reader: FieldReader,
+  end: number,
+  isWanted: (attribute: AttributeReader) => boolean,
+): AttributeReader | undefined {
+  const origins: MemberId[] = []
+  const attribute = new AttributeReader(reader, origins)
+  for (let field = reader.next(end); field !== 0; field = reader.next(end)) {
+    if (field === 2) readOrigin(reader, origins)
+    else if (field === 3) {
+      if (isWanted(attribute.read())) return attribute
+    } else reader.skip()
+  }
+  return undefined
+}
+
+/** Reads the last delta of one origin that the record contains. */
+function readApplied(reader: FieldReader, origins: readonly MemberId[], before: number): [MemberId, number] {
+  if (before === CONTEXT_MAX) throw new ProtocolError('Too long a context')
+  const end = reader.nested()
+  let index = 0
+  let seq = 0
+  for (let field = reader.next(end); field !== 0; field = reader.next(end)) {
+    if (field === 1) index = reader.uint32()
+    else if (field === 2) seq = reader.uint53()
+    else reader.skip()
+  }
+  return [originAt(origins, index), nonZero(seq)]
 }
 
 function readOrigin(reader: FieldReader, origins: MemberId[]): void {

@@ -1,11 +1,8 @@
 import type { RecordKey } from '../model/record-key.js'
-import type { LargeValues } from './large-values.js'
 import type { ArenaImage } from './record-arena.js'
 
 /** An image of the records and of the tables that are derived from them. */
 export interface TableImage extends ArenaImage {
-  /** Saves or loads the large values of the records. They are not copied when they are saved. */
-  large(values: LargeValues): LargeValues
   /** When all tables are loaded, calls `isRight` for a sample of the records. If it returns false, the image is discarded. */
   checkSample(isRight: (key: RecordKey) => boolean): void
   /** Calls `run` when a loaded image has passed all checks. It is for effects that loading an empty image would not undo. */

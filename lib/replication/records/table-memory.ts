@@ -1,12 +1,21 @@
-import { LargeValues, NO_LARGE } from './large-values.js'
-import { PackedRecord } from './packed-record.js'
-import { RecordArena } from './record-arena.js'
-import { RecordBlock } from './record-block.js'
-import { packSnapshot } from './record-merge.js'
-import type { TableImage } from './table-image.js'
+import { LRUCache } from 'lru-cache'
+import type { PackedRecord } from './packed-record.js'
+import { type ArenaImage, RecordArena } from './record-arena.js'
+import type { RecordBlock } from './record-block.js'
+import { packedAttributes } from './record-reader.js'
 
-/** The measured memory of a record in the indexes, in bytes. */
+/** Measured overheads in bytes: of any record in the indexes, of a record as an object, and of each attribute of that. */
 const INDEX_BYTES = 220
+const OBJECT_BYTES = 950
+const ATTRIBUTE_BYTES = 270
+/** The most memory for records as objects, unless they are being written and the member has memory to spare. */
+export const OBJECT_BYTES_MAX: number = 32 * 2 ** 20
+/** How many packed records keep their attributes for the next read. More would outlive the young generation of the heap. */
+const READ_MAX = 256
+/** From this share of their memory on, objects leave no room for new records. */
+const FULL = 0.9
+/** Packing saves little of a larger record, and its next write would have to copy it again. */
+const SMALL_BYTES = 8_192
 /** Reading less from a disk takes no less time. */
 const READ_BYTES_MIN = 4_096
 
@@ -14,63 +23,88 @@ const READ_BYTES_MIN = 4_096
 export interface RecordMemory {
   /** Inside and outside the heap. Of a passivated record only the part counts that stays in memory. */
   readonly bytes: number
-  /** The part of `bytes` that is in the heap. Only the sessions that are shared with Tomcat are. */
+  /** The part of `bytes` that records use as objects. It is an upper bound for their share of the heap. */
   readonly objectBytes: number
+}
+
+/** The memory of a record as an object. `contentBytes`: the size of its names and values. */
+export function objectBytesOf(attributes: number, contentBytes: number): number {
+  return OBJECT_BYTES + attributes * ATTRIBUTE_BYTES + contentBytes
+}
+
+/** How much memory records may use as objects. */
+export interface ObjectBudget {
+  /** Small new records stay objects only within this, so that a flood of them takes no more. */
+  readonly bytes: number
+  /** The bound for all objects, while the records use this much memory. Default: `bytes`. */
+  at?(used: RecordMemory): number
 }
 
 /** What the tables of one process can share. */
 export class TableMemory implements RecordMemory {
   readonly arena: RecordArena = new RecordArena()
-  large: LargeValues = new LargeValues()
-  readonly objectBytes = 0
+  readonly #budget: ObjectBudget
+  /** How many records are kept as objects. */
+  unpacked = 0
+  objectBytes = 0
+  /** The attributes of the packed records that were read last, by slot. No limit counts them, so a read refuses no new record. */
+  readonly #read: LRUCache<number, ReadonlyMap<string, Uint8Array>>
   /** How many bytes of passivated records have been read. */
   diskBytes = 0
-  /** The block that was asked for last, and `RecordArena.changes` at that time. One request looks up its record several times. */
-  #last: RecordBlock | undefined
-  #lastSlot = -1
-  #lastChanges = 0
   #lastPassivated: { readonly slot: number; readonly record: PackedRecord } | undefined
+
+  constructor(budget: ObjectBudget = { bytes: Infinity }) {
+    this.#budget = budget
+    this.#read = new LRUCache({ maxSize: Math.ceil(Math.min(budget.bytes, OBJECT_BYTES_MAX)) })
+  }
+
+  /** Above this, records are packed however few the objects are. */
+  get objectBytesMax(): number {
+    return this.#budget.at?.(this) ?? this.#budget.bytes
+  }
+
+  get hasRoomForNew(): boolean {
+    const counted = Math.min(this.objectBytes, this.unpacked * SMALL_BYTES)
+    return counted < FULL * this.#budget.bytes && this.objectBytes < FULL * this.objectBytesMax
+  }
 
   /** Without the indexes, which passivation does not free. */
   get valueBytes(): number {
-    return this.arena.liveBytes + this.large.bytes
-  }
-
-  /** As {@link valueBytes}, with the memory between the blocks that is not given back yet. */
-  get heldBytes(): number {
-    return this.arena.heldBytes + this.large.bytes
+    return this.objectBytes + this.arena.liveBytes
   }
 
   get bytes(): number {
-    return this.valueBytes + this.arena.blocks * INDEX_BYTES
+    return this.valueBytes + (this.unpacked + this.arena.blocks) * INDEX_BYTES
   }
 
-  block(slot: number): RecordBlock {
-    if (slot === this.#lastSlot && this.arena.changes === this.#lastChanges) return this.#last!
-    this.#lastSlot = slot
-    this.#lastChanges = this.arena.changes
-    return (this.#last = new RecordBlock(this, slot))
+  /** A copy of the attributes of the block in a slot. */
+  attributes(slot: number, block: RecordBlock): ReadonlyMap<string, Uint8Array> {
+    const known = this.#read.get(slot)
+    if (known !== undefined) return known
+    const { bytes } = block.record
+    const attributes = packedAttributes(bytes)
+    const size = Math.max(objectBytesOf(attributes.size, bytes.length), Math.ceil(this.#read.maxSize / READ_MAX))
+    this.#read.set(slot, attributes, { size })
+    return attributes
   }
 
-  /** The passivated record of a slot, checked for a cursor. The last one is kept, because callers ask for its attributes one by one. */
+  /** The passivated record of a slot. The last one is kept, because callers ask for its attributes one by one. */
   passivated(slot: number, read: () => PackedRecord): PackedRecord {
     if (this.#lastPassivated?.slot === slot) return this.#lastPassivated.record
-    const stored = read()
-    this.diskBytes += Math.max(stored.length, READ_BYTES_MIN)
-    const record = stored.summary === undefined ? new PackedRecord(packSnapshot(stored.snapshot()), 0) : stored
+    const record = read()
+    this.diskBytes += Math.max(record.length, READ_BYTES_MIN)
     this.#lastPassivated = { slot, record }
     return record
   }
 
-  image(image: TableImage): void {
-    this.large = image.large(this.large)
+  image(image: ArenaImage): void {
     this.arena.image(image)
+    if (image.isLoading) this.#read.clear()
   }
 
-  /** Frees a block and its large values. */
   free(slot: number): void {
     if (this.#lastPassivated?.slot === slot) this.#lastPassivated = undefined
-    this.large.set(slot, NO_LARGE)
+    this.#read.delete(slot)
     this.arena.delete(slot)
   }
 }

@@ -235,7 +235,7 @@ export class DigestExchange {
   /** Another member asks for a whole record. */
   fetched(key: RecordKey, from: MemberId): void {
     const { env, records, tombstones } = this.#copy
-    const record = records.recordView(key)
+    const record = records.peek(key)
     const dot = tombstones.get(key)
     if (record !== undefined) env.send([from], { kind: 'record', record: record.snapshot(this.#copy.idleClock.now()) })
     else if (dot !== undefined) env.send([from], { kind: 'tombstone', key, dot })

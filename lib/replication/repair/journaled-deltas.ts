@@ -79,6 +79,7 @@ export class JournaledDeltas {
       if (error instanceof SessionUnavailableError) return false
       throw error
     } finally {
+      copy.records.pack()
     }
   }
 }

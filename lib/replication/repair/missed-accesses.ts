@@ -117,7 +117,7 @@ export class MissedAccesses {
     const { records } = this.#copy
     const keys: RecordKey[] = []
     for (; search.row < records.rows && keys.length < RECORDS_MAX; search.row++) {
-      if ((records.viewAt(search.row)?.usedAtMs ?? -Infinity) <= search.sinceMs) continue
+      if ((records.usedAtMs(search.row, false) ?? -Infinity) <= search.sinceMs) continue
       const key = records.keyAt(search.row)!
       if (records.isPassivated(key) && this.#pauseIfNeeded(id, search)) break
       keys.push(key)

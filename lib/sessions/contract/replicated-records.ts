@@ -12,6 +12,7 @@ import type { RecordChange } from '../../replication/model/record-store.js'
 import { OtherHosts } from '../../replication/other-hosts.js'
 import type { Outbox } from '../../replication/outbox.js'
 import type { MemberStorage } from '../../replication/record-persistence.js'
+import type { ObjectBudget } from '../../replication/records/table-memory.js'
 import { ReplicaScope } from '../../replication/replica-scope.js'
 import { type StoredReceipt, StoredWrites } from '../../replication/stored-writes.js'
 import { ChangeListeners } from './change-listeners.js'
@@ -27,6 +28,8 @@ interface ReplicatedRecordsDeps {
   readonly random: Random
   readonly channel: Channel
   readonly replication: ReplicaOptionsInput
+  /** See `TableMemory`. */
+  readonly objectBudget?: ObjectBudget | undefined
   /** Collects the writes. Undefined: they are sent at once. */
   readonly outbox: Outbox | undefined
   /** Undefined: the records end with the last member. */
@@ -69,7 +72,7 @@ export class ReplicatedRecords {
       random,
       openTopic,
       hybridClock: this.hybridClock,
-      limits: new SharedLimits(resolveReplicaOptions(replication)),
+      limits: new SharedLimits(resolveReplicaOptions(replication), deps.objectBudget),
       outbox,
       persistence,
       isLeaving,

@@ -1,25 +1,39 @@
+import { POOLED_BYTES_MAX } from '../../channel/wire/value-memory.js'
+import { isOwnCodec, type SessionCodec } from './session-codec.js'
+
 /*
- * A request that reads an object would have to encode it again to detect changes. For object literals, arrays and dates it is much
- * cheaper to note their content when they are decoded, and to compare with that.
+ * A request that reads an object would decode it, and encode it again to detect changes. For plain data it is much cheaper to copy
+ * the object from a cached original, and to compare it with that.
  */
 
-/** The names and primitive values in an object, in their order, with marks for its structure. */
-export type Content = readonly unknown[]
+type Plain = Record<string, unknown>
 
-const [OBJECT, ARRAY, DATE, END] = [Symbol('object'), Symbol('array'), Symbol('date'), Symbol('end')]
-/** Deeper values are compared by their encoding. This also ends a cycle. */
-const DEPTH_MAX = 32
+/** The cache starts anew after this many encoded bytes. */
+const CACHED_BYTES_MAX = 2 ** 20
+const ENTRY_BYTES = 32
 
-/** Undefined if the value is not plain, or if the result would be longer than `lengthMax`. References can make it huge. */
-export function contentOf(value: unknown, lengthMax: number): Content | undefined {
-  const content: unknown[] = []
-  return walk(value, item => content.push(item) <= lengthMax, DEPTH_MAX) ? content : undefined
+/** By the identity of the stored bytes, so an entry ends with its value. The application never gets an original. */
+let originals = new WeakMap<Uint8Array, object>()
+let cachedBytes = 0
+
+/** As `codec.decode`. */
+export function decodeCached(codec: SessionCodec, bytes: Uint8Array): unknown {
+  const original = originals.get(bytes)
+  if (original !== undefined) return copyOf(original)
+  const value = codec.decode(bytes)
+  // A few large values would fill the cache, and an application's codec may depend on more than the bytes.
+  const mayCache = bytes.length <= POOLED_BYTES_MAX && isOwnCodec(codec)
+  if (!isObject(value) || !mayCache || !isPlain(value, new Set())) return value
+  cachedBytes += bytes.length + ENTRY_BYTES
+  if (cachedBytes > CACHED_BYTES_MAX) [originals, cachedBytes] = [new WeakMap(), 0]
+  originals.set(bytes, value)
+  return copyOf(value)
 }
 
-/** Whether a value has this content. */
-export function hasContent(value: unknown, content: Content): boolean {
-  let at = 0
-  return walk(value, item => at < content.length && Object.is(item, content[at++]), DEPTH_MAX)
+/** Whether a value is known to equal what these bytes decode to. If not, only its encoding can tell. */
+export function isUnchanged(value: unknown, bytes: Uint8Array): boolean {
+  const original = originals.get(bytes)
+  return original !== undefined && equals(value, original)
 }
 
 /** Functions do not count. */
@@ -27,16 +41,36 @@ export function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null
 }
 
-/** Passes each item of the content to `take`, until that returns false. Returns whether the value is plain, and all were taken. */
-function walk(value: unknown, take: (item: unknown) => boolean, depth: number): boolean {
-  if (typeof value !== 'object' || value === null) return take(value)
-  const prototype = depth > 0 && Object.getPrototypeOf(value)
-  if (prototype === Date.prototype) return take(DATE) && take((value as Date).getTime())
-  if (prototype === Array.prototype && take(ARRAY)) {
+/** Whether it consists of object literals, arrays and dates, each of which occurs once. */
+function isPlain(value: unknown, met: Set<object>): boolean {
+  if (!isObject(value)) return true
+  if (met.has(value)) return false
+  met.add(value)
+  const prototype = Object.getPrototypeOf(value)
+  if (prototype !== Object.prototype && prototype !== Array.prototype) return prototype === Date.prototype
+  return Object.values(value).every(one => isPlain(one, met))
+}
+
+function copyOf(original: unknown): unknown {
+  if (!isObject(original)) return original
+  if (Array.isArray(original)) return original.map(copyOf)
+  if (original instanceof Date) return new Date(original)
+  const copy: Plain = { ...original }
+  for (const name of Object.keys(copy)) if (isObject(copy[name])) copy[name] = copyOf(copy[name])
+  return copy
+}
+
+function equals(value: unknown, original: unknown): boolean {
+  if (!isObject(original) || !isObject(value)) return Object.is(value, original)
+  if (Object.getPrototypeOf(value) !== Object.getPrototypeOf(original)) return false
+  if (original instanceof Date) return original.getTime() === (value as Date).getTime()
+  if (Array.isArray(original)) {
     const items = value as unknown[]
-    for (let at = 0; at < items.length; at++) if (!walk(items[at], take, depth - 1)) return false
-  } else if (prototype === Object.prototype && take(OBJECT)) {
-    for (const name in value) if (!take(name) || !walk(value[name as keyof object], take, depth - 1)) return false
-  } else return false
-  return take(END)
+    return items.length === original.length && original.every((one, at) => equals(items[at], one))
+  }
+  const names = Object.keys(original)
+  let at = 0
+  for (const name in value)
+    if (name !== names[at++] || !equals((value as Plain)[name], (original as Plain)[name])) return false
+  return at === names.length
 }

@@ -34,6 +34,7 @@ function optionsOf(name: string): ClusterOptions {
 
 /** All that an application can ask a member, and the memory that counts towards its limit. */
 function stateOf({ sessions, users, replication: { replica } }: Cluster, site: ImageSite): object {
+  while (replica.packOne());
   return {
     records: canonicalRecords(replica),
     digest: replica.digest(),
@@ -145,6 +146,7 @@ test('an image fills every table that records fill', async t => {
   const [image, records] = (await site.sim.started('image', 'records')) as [Cluster, Cluster]
   await calm(site, [donor, image, records])
   const [loaded, copied] = [image, records].map(member => {
+    while (member.replication.replica.packOne());
     return collectionSizes(member, /^(Sim|Channel|AnonymousSessions)/)
   }) as [Map<string, number>, Map<string, number>]
   t.true([...copied.values()].filter(size => size > 10).length > 20, 'the search finds private tables')

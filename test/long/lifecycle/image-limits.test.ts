@@ -23,6 +23,14 @@ test('the free rows that a flood has left do not pass to a new member', t => {
   t.deepEqual(ways, [OBSTACLES.sparse])
 })
 
+test('a donor packs its written records in short steps before the snapshot', t => {
+  const group = new ImageGroup(5_000)
+  const unpacked = [group.donor.replica.stats().unpacked]
+  group.network.filter = ({ kind }) => kind !== 'imagePiece' || unpacked.push(group.donor.replica.stats().unpacked) > 0
+  t.deepEqual(group.add({ chunkBytes: 49_152 }).ways, ['image'])
+  t.deepEqual([...new Set(unpacked)], [5_000, 4_000, 3_000, 2_000, 1_000, 0])
+})
+
 for (const [writes, way] of [
   [50_000, 'image'],
   [50_001, OBSTACLES.writes],

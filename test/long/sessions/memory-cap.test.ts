@@ -51,3 +51,22 @@ for (const bytes of [300, 1_000, 4_000]) {
     },
   )
 }
+
+async function objectsWith(heapMiB: number, ...applicationMiB: [atStart: number, later: number]) {
+  const program = fileURLToPath(new URL('../../helpers/written-sessions.js', import.meta.url))
+  const args = [`--max-old-space-size=${heapMiB}`, program, ...applicationMiB.map(String)]
+  return JSON.parse((await promisify(execFile)(process.execPath, args)).stdout) as { written: number; later: number }
+}
+
+test.serial('written sessions fit beside an application that uses most of the heap', async t => {
+  t.true((await objectsWith(256, 190, 0)).written < 5_000)
+})
+
+test.serial(
+  'written sessions stay objects while the heap has room, and are packed when the application fills it',
+  async t => {
+    const { written, later } = await objectsWith(640, 0, 565)
+    t.is(written, 9_000)
+    t.true(later < 5_000, `${later} are objects`)
+  },
+)

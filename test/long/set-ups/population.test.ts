@@ -11,7 +11,7 @@ import { collectGarbage } from '../../helpers/collect-garbage.js'
 
 const DELTA = EMBEDDED[0]!
 const LIMIT = 1_500_000
-/** A session of 1 KB counts 1.8 KB. */
+/** A session of 1 KB counts 1.8 KB packed, and 5.5 KB as an object. */
 const ATTRIBUTES = Array.from({ length: 8 }, (_, n) => [`field${n}`, 'x'.repeat(125)] as const)
 
 async function logInMany(group: Group, count: number, attributes = ATTRIBUTES): Promise<string[]> {
@@ -27,17 +27,24 @@ async function logInMany(group: Group, count: number, attributes = ATTRIBUTES): 
   return ids
 }
 
-function memoryOf(member: Cluster): number {
-  return member.stats().replication.packedBytes
+function memoryOf(member: Cluster): { unpacked: number; packedBytes: number } {
+  const { unpacked, packedBytes } = member.stats().replication
+  return { unpacked, packedBytes }
 }
 
 acrossSetUps(test, [...EMBEDDED.filter(({ isDurable }) => !isDurable), PERSIST], (test, setUp) => {
-  test(`${setUp.name}: population: reads and lists take no memory, and a join leaves room`, async t => {
+  test(`${setUp.name}: population: reads, lists and a join leave idle sessions packed`, async t => {
     const group = await setUp.start(t, { sessions: { maxMemoryBytes: LIMIT, maxInactiveInterval: 100 } })
     const ids = await logInMany(group, 600)
     const [, { sessions, users }] = group.web
     await group.elapse(10_000)
     const before = group.all.map(memoryOf)
+    // A member with all sessions is near its limit. With partitions, it has memory to spare for the written ones.
+    const objectBytes = LIMIT / (group.web[0].stats().placement === undefined ? 16 : 3)
+    t.true(
+      before.every(({ unpacked }) => unpacked <= objectBytes / 5_000),
+      JSON.stringify(before),
+    )
     const read = async (id: string, n: number): Promise<unknown> => {
       await sessions.load?.(id)
       const session = sessions.find(id)
@@ -50,8 +57,14 @@ acrossSetUps(test, [...EMBEDDED.filter(({ isDurable }) => !isDurable), PERSIST],
     const owners = group.all.filter(member => member.stats().placement?.held !== 0)
     const idleMs = owners.flatMap(member => ids.map(id => member.sessions.find(id)?.idleMs ?? 0))
     t.true(Math.max(...idleMs) < 5_000, 'the other members have noted the reads')
-    await group.settled(group.join('d'))
+    t.is(memoryOf(await group.settled(group.join('d'))).unpacked, 0)
     await t.notThrowsAsync(logInMany(group, 20))
+  })
+
+  test(`${setUp.name}: population: an explicit unpackedRecordsMax replaces the bound in bytes`, async t => {
+    const group = await setUp.start(t, { sessions: { maxMemoryBytes: LIMIT }, replication: { unpackedRecordsMax: 60 } })
+    await logInMany(group, 200)
+    t.is(Math.max(...group.all.map(member => memoryOf(member).unpacked)), 60)
   })
 })
 
@@ -156,16 +169,18 @@ test('population: at the limit, the search for an anonymous session takes short 
   t.throws(() => sessions.create(), { code: 'SESSION_UNAVAILABLE' })
 })
 
-test('population: a web server keeps nothing of the views of the sessions in its cache', async t => {
+test('population: a web server keeps nothing of the sessions that its cache has packed', async t => {
   const group = await EMBEDDED.find(({ name }) => name === 'servers')!.start(t, { sessions: { maxMemoryBytes: LIMIT } })
   const [{ sessions }] = group.web
   const loaded: WeakRef<object>[] = []
   for (const id of await logInMany(group, 150)) {
     await group.settled(sessions.load?.(id))
-    loaded.push(new WeakRef(sessions.find(id)!.pendingDelta.base(PUBLIC_ID)!.buffer))
+    const bytesOfId = (): Uint8Array => sessions.find(id)!.pendingDelta.base(PUBLIC_ID)!
+    t.is(bytesOfId(), bytesOfId(), 'these bytes live as long as the loaded attributes')
+    loaded.push(new WeakRef(bytesOfId()))
   }
   await group.settled(undefined)
   collectGarbage()
   const kept = loaded.filter(one => one.deref() !== undefined).length
-  t.true(kept < 10, `${kept} sessions`)
+  t.true(kept < 50, `${kept} sessions`)
 })

@@ -34,6 +34,7 @@ export const SMALL_LIMITS: Readonly<Record<string, SmallValues>> = {
   'replication/image/image-writer': { VALUES_PER_FRAME: [3, 20] },
   'replication/image/outgoing-image': {
     'BATCH.frames': [2, 8],
+    'STEP.records': [4],
     STEPS_MAX: [2, 8],
     REMEMBERED_MAX: [3],
     FREE_ROWS_MAX: [0],
@@ -43,12 +44,12 @@ export const SMALL_LIMITS: Readonly<Record<string, SmallValues>> = {
   'replication/invalidation/touches': { BATCH_MAX: [1, 3] },
   'replication/messages/fragments': { PART_BYTES: [300, 2_000], WHOLE_BYTES_MAX: [2_000], PARTS_MAX: [] },
   'replication/outbox': { BYTES_MAX: [100, 1_000] },
-  'replication/records/bucket-index': { SORTED_MAX: [1] },
-  // A number has up to 16 digits, and must stay in its block.
-  'replication/records/large-values': { VALUE_BYTES_MIN: [68, 100], RECORD_BYTES_MIN: [1, 300] },
-  'replication/records/record-attributes': { SEARCHES_MAX: [1, 4] },
-  'replication/records/record-merge': { COMPARED_MAX: [1] },
+  'replication/records/attributes': { LISTED_MAX: [1, 3] },
+  'replication/records/bucket-index': { CHANGED_MAX: [1, 4], SORTED_MAX: [1] },
   'replication/records/record-arena': { SLAB_BYTES: [2_048, 8_192], SLACK_SLABS: [1], RUN_BYTES: [200, 1_000] },
+  'replication/records/record-packer': { LISTED_MAX: [1, 2] },
+  'replication/records/record-table': { STEPS_MAX: [2, 8], VISITS_MAX: [4, 16], COMPACTED_MAX: [1, 4] },
+  'replication/records/table-memory': { READ_MAX: [1, 4] },
   'replication/repair/digest-exchange': { PULL_DELTAS_MAX: [2, 8] },
   'replication/repair/missed-accesses': { RECORDS_MAX: [4, 16] },
   'replication/repair/transfer-client': { BUCKET_HASHES_MAX: [1], REQUEST_HASHES_MAX: [1, 4] },
@@ -64,6 +65,7 @@ export const SMALL_LIMITS: Readonly<Record<string, SmallValues>> = {
   'state/table/version-vector': { RANGES_MAX: [1, 2] },
 
   'sessions/session/id-index': { RECENT_MAX: [1, 4] },
+  'sessions/session/plain-values': { CACHED_BYTES_MAX: [100] },
   'sessions/session/session-delta': { COMPARED_MAX: [1] },
   'sessions/session/write-token': { ORIGINS_MAX: [1] },
   'sessions/users/login-limits': { BATCH_MAX: [1, 2] },

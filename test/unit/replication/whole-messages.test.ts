@@ -6,7 +6,6 @@ import { decodeMessage, encodeMessage, encodePieces } from '../../../lib/replica
 import type { RecordKey } from '../../../lib/replication/model/record-key.js'
 import { PackedRecord } from '../../../lib/replication/records/packed-record.js'
 import { ReplicaScope } from '../../../lib/replication/replica-scope.js'
-import { recordOf } from '../../helpers/one-record.js'
 import { plainClock } from '../../helpers/plain-runtime.js'
 import { SMALL_TOPIC } from '../../helpers/small-group.js'
 
@@ -69,11 +68,7 @@ function answers(valueBytes: number, wholeBytes: number | undefined, payloadByte
     const message = decodeMessage(Buffer.concat([sent[0]!.payload, ...sent[0]!.rest]))
     if (message.kind !== 'reconcileChunk') throw new Error(message.kind)
     const [record] = message.parts.flatMap(({ records }) => records)
-    if (
-      record?.key !== key ||
-      record.snapshot().attributes.find(([name]) => name === 'x')?.[1].value?.length !== valueBytes
-    )
-      throw new Error('Another record')
+    if (record?.key !== key || record.value('x')?.length !== valueBytes) throw new Error('Another record')
   }
   return sent
 }
@@ -139,9 +134,8 @@ test('the pieces of a message together are its encoded bytes, and a small messag
   if (message.kind !== 'reconcileChunk') return t.fail()
   t.deepEqual(Buffer.concat(encodePieces(message)), Buffer.from(encodeMessage(message)))
   const records = message.parts.flatMap(part => part.records)
-  const [arrived] = records as [PackedRecord]
-  const large = recordOf(arrived.snapshot()).outgoing(0)
-  const small = new PackedRecord(arrived.source, arrived.ageMs, arrived.hash, arrived.start, arrived.start + 4_000)
+  const [large] = records as [PackedRecord]
+  const small = new PackedRecord(large.source, large.ageMs, large.hash, large.start, large.start + 4_000)
   const part = message.parts.find(part => part.records.length > 0)!
   const mixed = { ...message, parts: [{ ...part, records: [small, large, small, large, small] }] }
   const pieces = encodePieces(mixed)

@@ -1,7 +1,8 @@
 import { types } from 'node:util'
 import { custom, type RulesOf, resolve, wholeNumber } from '../../../base/options.js'
 import type { Runtime } from '../../../base/runtime/runtime.js'
-import type { RecordMemory } from '../../../replication/records/table-memory.js'
+import type { ObjectBudget, RecordMemory } from '../../../replication/records/table-memory.js'
+import { OBJECT_BYTES_MAX } from '../../../replication/records/table-memory.js'
 import type { Session } from '../../../sessions/session/session.js'
 
 /** Limits the sessions that this member owns. At a limit, new sessions get status 503, and existing ones go on. */
@@ -10,7 +11,7 @@ export interface SessionLimitOptions {
   readonly maxActiveSessions?: number
   /**
    * How many bytes of memory they may use. The process needs about twice as much for them. 0: no limit. Default: `auto`, a third
-   * of the memory that the container or the host has above 128 MiB.
+   * of the memory that the container or the host has above 128 MiB. With `auto` they also use half of the heap at most.
    */
   readonly maxMemoryBytes?: number | 'auto'
   /**
@@ -30,6 +31,8 @@ const MIB = 1_048_576
 const BASE_BYTES = 128 * MIB
 const BASE_HEAP_BYTES = 64 * MIB
 const LEAST_BYTES = 8 * MIB
+/** Below this share of its limit, a member has memory to spare. */
+const SPARE_BELOW = 0.6
 
 const RULES = {
   maxActiveSessions: wholeNumber(-1, -1, 1_000_000_000),
@@ -61,6 +64,26 @@ export function limitsOf(
   const sessions = maxActiveSessions > 0 ? maxActiveSessions : Infinity
   if (maxMemoryBytes !== 'auto') return { sessions, bytes: maxMemoryBytes || Infinity, objectBytes: Infinity }
   return { sessions, ...autoOf(memory) }
+}
+
+/**
+ * The memory for sessions as objects, which a small write changes without copying the rest. An object can count three times as much as
+ * packed bytes, so objects give their memory back as the sessions approach their limit. Beyond `bytes`, they take at most half as
+ * much as the heap still has free.
+ */
+export function objectBudgetOf(limits: RecordMemory, memory: Runtime['memoryLimits']): ObjectBudget {
+  const auto = autoOf(memory)
+  const bytes = Math.min(OBJECT_BYTES_MAX, limits.bytes / 16, limits.objectBytes / 4)
+  const totalBytes = limits.bytes === Infinity ? auto.bytes : limits.bytes
+  if (totalBytes === Infinity) return { bytes }
+  const at = (used: RecordMemory): number => {
+    if (used.bytes >= SPARE_BELOW * totalBytes) return Math.min(bytes, Math.max(bytes / 8, limits.bytes - used.bytes))
+    // Each request gets here, so the heap is measured only when the result can matter.
+    if (used.objectBytes < bytes / 2) return bytes
+    const freeBytes = memory?.freeHeapBytes?.() ?? Infinity
+    return Math.max(bytes, Math.min(totalBytes / 3, auto.objectBytes / 2, freeBytes / 2))
+  }
+  return { bytes, at }
 }
 
 /** The memory for all counters and caches of a process: a quarter of what its sessions get by default. */

@@ -11,6 +11,7 @@ import type { HybridClock } from '../../../replication/model/hybrid-clock.js'
 import type { ReplicaOptionsInput } from '../../../replication/model/options.js'
 import type { RecordKey } from '../../../replication/model/record-key.js'
 import type { RecordChange } from '../../../replication/model/record-store.js'
+import type { ObjectBudget } from '../../../replication/records/table-memory.js'
 import { Replica } from '../../../replication/replica.js'
 import { openingId, partitionOfKey } from './opening-id.js'
 import { OwnerWrite } from './owner-write.js'
@@ -38,6 +39,8 @@ interface NearCacheDeps {
     | 'receive'
   >
   readonly replication: ReplicaOptionsInput
+  /** See `TableMemory`. */
+  readonly objectBudget?: ObjectBudget | undefined
   /** How many records are kept, besides those that are watched. */
   readonly recordsMax: number
   isWatched(key: RecordKey): boolean
@@ -67,7 +70,8 @@ export class NearCache {
 
   constructor(deps: NearCacheDeps) {
     this.#deps = deps
-    this.#limits = new SharedLimits({ ringBytes: 0 })
+    // No limit counts the near cache, so its objects do not grow into spare memory.
+    this.#limits = new SharedLimits({ ringBytes: 0 }, { bytes: deps.objectBudget?.bytes ?? Infinity })
     this.#used = new LRUCache({
       ...upTo(deps.recordsMax),
       dispose: (partition, key) => {

@@ -20,6 +20,7 @@ import type {
 import { type Dot, dotText, type Stamp } from '../../../replication/model/stamp.js'
 import type { Outbox } from '../../../replication/outbox.js'
 import type { MemberStorage } from '../../../replication/record-persistence.js'
+import type { ObjectBudget } from '../../../replication/records/table-memory.js'
 import type { Replica } from '../../../replication/replica.js'
 import type { LoadOutcome } from '../../../sessions/contract/absent-ids.js'
 import type { Ownership } from '../../../sessions/contract/topology.js'
@@ -75,6 +76,8 @@ export interface PartitionedStoreDeps {
   /** For tests: which rules are on. */
   readonly rules?: Partial<PlacementRules>
   readonly replication: ReplicaOptionsInput
+  /** See `TableMemory`. */
+  readonly objectBudget?: ObjectBudget | undefined
   /** Persists the partitions. */
   readonly storage?: MemberStorage | undefined
   /** Size of the near cache, in records. */
@@ -118,6 +121,7 @@ export class PartitionedStore implements RecordStore {
       options,
       rules: { ...ALL_PLACEMENT_RULES, ...deps.rules },
       replication,
+      objectBudget: deps.objectBudget,
       persisted: new PersistedPartitions(deps.storage),
       start: deps.start,
       isStarting: deps.isStarting === true,
@@ -140,6 +144,7 @@ export class PartitionedStore implements RecordStore {
       hybridClock,
       partitions: this.partitions,
       replication,
+      objectBudget: deps.objectBudget,
       recordsMax: deps.nearCacheMax,
       isWatched: key => this.#accesses.watched.has(key),
       changed: change => this.#nearCacheChanged(change),

@@ -13,6 +13,7 @@ import { type ReplicaOptionsInput, resolveReplicaOptions, sleepMsOf } from '../.
 import type { RecordChange } from '../../../replication/model/record-store.js'
 import type { Dot } from '../../../replication/model/stamp.js'
 import type { Outbox } from '../../../replication/outbox.js'
+import type { ObjectBudget } from '../../../replication/records/table-memory.js'
 import { AnnouncementGossip } from './announcement-gossip.js'
 import { type Announcement, Announcements, type OpenPartition, PASSED_ON_MS } from './announcements.js'
 import { Doubts, type StartKnowledge } from './doubts.js'
@@ -60,6 +61,8 @@ interface PartitionsDeps {
   readonly options: PlacementOptions
   readonly rules: PlacementRules
   readonly replication: ReplicaOptionsInput
+  /** See `TableMemory`. */
+  readonly objectBudget?: ObjectBudget | undefined
   readonly persisted: PersistedPartitions
   /** If true, call `started` later. */
   readonly isStarting: boolean
@@ -127,7 +130,7 @@ export class Partitions implements TopicListener {
     this.#weight = deps.place.weight
     this.#isStarting = deps.isStarting
     this.#isUsing = deps.place.holdsAll !== true
-    this.#limits = new SharedLimits(options)
+    this.#limits = new SharedLimits(options, deps.objectBudget)
     this.ticks = new SharedTicks(deps.clock, options, () => this.#ticker.hurry())
     this.#restMaxMs = options.stallFenceMs / 2
     this.topic = deps.openTopic(this)

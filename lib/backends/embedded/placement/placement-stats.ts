@@ -41,6 +41,7 @@ export const SHARED_BY_COPIES: readonly (keyof ScopeStats)[] = [...PAUSES, 'ring
 
 const NO_GAUGES = {
   records: 0,
+  unpacked: 0,
   packedBytes: 0,
   tombstones: 0,
   expiredKept: 0,

@@ -1,7 +1,12 @@
 import test from 'ava'
 import { AnonymousSessions } from '../../../../lib/backends/embedded/limit/anonymous-sessions.js'
 import type { SessionLimitOptions } from '../../../../lib/backends/embedded/limit/limit-options.js'
-import { LIMIT_NAMES, limitsOf, resolveLimitOptions } from '../../../../lib/backends/embedded/limit/limit-options.js'
+import {
+  LIMIT_NAMES,
+  limitsOf,
+  objectBudgetOf,
+  resolveLimitOptions,
+} from '../../../../lib/backends/embedded/limit/limit-options.js'
 import { createCluster } from '../../../../lib/cluster/create.js'
 import { AttributeScope } from '../../../../lib/sessions/session/attribute-scope.js'
 import type { Session } from '../../../../lib/sessions/session/session.js'
@@ -23,6 +28,24 @@ test('the default limit follows the memory of the process, and a given one repla
   t.throws(() => of({ isAnonymous: (async () => true) as never }), { message: /not async/ })
   for (const name of LIMIT_NAMES)
     t.throws(() => of({ [name]: 'many' }), { message: new RegExp(`sessions.${name} must be`) })
+})
+
+test('objects get more memory while there is some to spare, and give it back before the limit', t => {
+  const memory = { processBytes: 2_048 * MIB, heapBytes: 1_024 * MIB }
+  const limits = limitsOf(resolveLimitOptions({ maxMemoryBytes: 600 * MIB }), memory)
+  const budgets = [32, 350, 370, 590, 600].map(
+    used => objectBudgetOf(limits, memory).at!({ bytes: used * MIB, objectBytes: 32 * MIB }) / MIB,
+  )
+  t.deepEqual(budgets, [200, 200, 32, 10, 4])
+})
+
+test('objects get more than 32 MiB only while twice as much of the heap is free', t => {
+  const budgets = [800, 300, 70, 10, -100].map(free => {
+    const memory = { processBytes: 4_096 * MIB, heapBytes: 1_024 * MIB, freeHeapBytes: () => free * MIB }
+    const limits = limitsOf(resolveLimitOptions({}), memory)
+    return objectBudgetOf(limits, memory).at!({ bytes: 100 * MIB, objectBytes: 100 * MIB }) / MIB
+  })
+  t.deepEqual(budgets, [240, 150, 35, 32, 32])
 })
 
 test('a session that is in use or logged in is not the oldest anonymous one', t => {

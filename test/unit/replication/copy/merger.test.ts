@@ -52,7 +52,7 @@ function records(count: number): PackedRecord[] {
   const { copy, merger } = member()
   for (let seq = 1; seq <= count; seq++) merger.apply(delta('create', `${OTHER}#${seq}`, seq), 'remote')
   return [...copy.records.keys()].map(key => {
-    const { bytes, ageMs, hash } = copy.records.recordView(key)!.outgoing(0)
+    const { bytes, ageMs, hash } = copy.records.outgoing(key, 0)!
     return new PackedRecord(bytes, ageMs, hash)
   })
 }
@@ -78,9 +78,9 @@ test('a removal is repeated once if a delta shows that another member still uses
   const key = `${OTHER}#1`
   const { copy, merger, upheld } = member()
   merger.apply(delta('create', key, 1), 'remote')
-  const old = copy.records.recordView(key)!.snapshot(0)
+  const old = copy.records.peek(key)!.snapshot(0)
   merger.apply(delta('write', key, 2), 'remote')
-  const newer = copy.records.recordView(key)!.snapshot(0)
+  const newer = copy.records.peek(key)!.snapshot(0)
   copy.remove(key, 'expired', 'local')
   t.true(merger.mergeRecord(old, true))
   t.true(merger.mergeRecord(newer, true))
@@ -97,7 +97,7 @@ test('if the closed origins differ, the removal of each record that only one mem
   const key = `${OTHER}#1`
   const { copy, merger, upheld } = member()
   merger.apply(delta('create', key, 1), 'remote')
-  const snapshot = copy.records.recordView(key)!.snapshot(0)
+  const snapshot = copy.records.peek(key)!.snapshot(0)
   copy.remove(key, 'invalidated', 'remote')
   merger.mergeRecord(snapshot, true)
   t.deepEqual(upheld(), [])

@@ -35,6 +35,17 @@ class Household {
   }
 }
 
+test('replicas of one process keep together as many records as objects as one replica may', t => {
+  const { replicas } = new Household(3, { unpackedRecordsMax: 20 })
+  const [first, , last] = replicas
+  for (let n = 0; n < 30; n++) first!.create(new Map())
+  for (let n = 0; n < 30; n++) last!.create(new Map())
+  for (const replica of [...replicas, ...replicas]) replica.tick()
+  const unpacked = replicas.map(replica => replica.stats().unpacked)
+  t.true(unpacked[0]! + unpacked[1]! + unpacked[2]! <= 20, `${unpacked}`)
+  t.deepEqual([first!.size, last!.size], [30, 30])
+})
+
 test('the replica with the most removals forgets them first', t => {
   const { replicas } = new Household(2, { tombstonesMax: 10 })
   const [large, small] = replicas

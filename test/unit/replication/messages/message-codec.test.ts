@@ -8,10 +8,10 @@ import { ProtocolError } from '../../../../lib/base/errors.js'
 import { encodeDelta } from '../../../../lib/replication/messages/delta-codec.js'
 import { decodeMessage, encodeMessage } from '../../../../lib/replication/messages/message-codec.js'
 import type { ReplicationMessage } from '../../../../lib/replication/messages/messages.js'
-import type { Delta, DeltaKind } from '../../../../lib/replication/model/delta.js'
+import type { Delta, DeltaKind, RecordSnapshot } from '../../../../lib/replication/model/delta.js'
 import { BUCKETS } from '../../../../lib/replication/records/bucket-index.js'
 import { PackedRecord } from '../../../../lib/replication/records/packed-record.js'
-import { packSnapshot } from '../../../../lib/replication/records/record-merge.js'
+import { packRecord } from '../../../../lib/replication/records/record-packer.js'
 import { sameBytes } from '../../../../lib/sessions/session/session-delta.js'
 
 const A = '00112233445566778899aabbccddeeff'
@@ -101,7 +101,7 @@ const SAMPLES: readonly ReplicationMessage[] = [
         upTo: undefined,
         keys: [`${B}#7`],
         tombstones: [[`${A}#4`, dot]],
-        records: [new PackedRecord(packSnapshot({ ...record, ageMs: 0 }), record.ageMs)],
+        records: [new PackedRecord(packRecord(packable(record)), record.ageMs)],
       },
     ],
   },
@@ -145,6 +145,10 @@ function onlyProtocolError(bytes: Uint8Array): void {
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error
   }
+}
+
+function packable({ attributes, ...record }: RecordSnapshot): Parameters<typeof packRecord>[0] {
+  return { ...record, attributes: { cells: attributes.map(([name, state]) => ({ name, ...state })) } }
 }
 
 test('fields of a later version are skipped', t => {
@@ -263,7 +267,7 @@ test('a decoded value does not use the memory of the frame', t => {
 test('records are sent with their hashes if all are known, and members that do not know the field skip it', t => {
   const [sample] = SAMPLES.filter(({ kind }) => kind === 'reconcileChunk')
   if (sample?.kind !== 'reconcileChunk') return t.fail()
-  const body = packSnapshot({ ...record, ageMs: 0 })
+  const body = packRecord(packable(record))
   const hash = { high: 4_294_967_295, low: 7 }
   const records = [5, 0, 2 ** 40].map(ageMs => new PackedRecord(body, ageMs, hash))
   const message: ReplicationMessage = { ...sample, parts: sample.parts.map(part => ({ ...part, records })) }

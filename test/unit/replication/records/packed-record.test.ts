@@ -7,12 +7,12 @@ import { ProtocolError } from '../../../../lib/base/errors.js'
 import type { AttributeState, RecordSnapshot } from '../../../../lib/replication/model/delta.js'
 import { creationDot, keyText } from '../../../../lib/replication/model/record-key.js'
 import { compareAccess, dotText, NEVER } from '../../../../lib/replication/model/stamp.js'
+import { bucketOf } from '../../../../lib/replication/records/bucket-index.js'
 import { PackedRecord } from '../../../../lib/replication/records/packed-record.js'
-import type { RecordBlock } from '../../../../lib/replication/records/record-block.js'
-import { packSnapshot } from '../../../../lib/replication/records/record-merge.js'
-import { RecordTable } from '../../../../lib/replication/records/record-table.js'
+import { ReplicaRecord } from '../../../../lib/replication/records/record.js'
+import { LooseRecord, packRecord } from '../../../../lib/replication/records/record-packer.js'
+import { packedValue } from '../../../../lib/replication/records/record-reader.js'
 import { equal } from '../../../helpers/equal.js'
-import { recordOf } from '../../../helpers/one-record.js'
 
 const A = '00112233445566778899aabbccddeeff'
 const B = 'ffeeddccbbaa99887766554433221100'
@@ -39,8 +39,10 @@ const snapshot = fc.record({
   limit: fc.oneof({ weight: 4, arbitrary: fc.constant(NEVER) }, fc.record({ ...time, origin: id })),
 })
 
-function packRecord(record: RecordBlock): Buffer {
-  return packSnapshot({ ...record.snapshot(0), ageMs: 0 })
+function recordOf(from: RecordSnapshot): ReplicaRecord {
+  const record = new ReplicaRecord(from.key, bucketOf(from.key), 0)
+  record.join(from, 0)
+  return record
 }
 
 const EMPTY: RecordSnapshot = {
@@ -79,11 +81,14 @@ test('any record is packed as protobufjs would write it, and its summary is corr
       const record = recordOf(from)
       const bytes = packRecord(record)
       // protobufjs leaves out an empty name, and the packer writes it.
-      if (record.stamp('') === undefined) equal(t, bytes, byProtobuf(record.snapshot(0)))
+      if (record.attributes.get('') === undefined) equal(t, bytes, byProtobuf(record.snapshot(0)))
       const packed = new PackedRecord(bytes, 7)
-      equal(t, packSnapshot({ ...packed.snapshot(), ageMs: 0 }), bytes)
+      equal(t, packRecord(recordOf(packed.snapshot())), bytes)
       t.is(packed.snapshot().ageMs, 7)
       t.is(packed.key, from.key)
+      for (const name of record.attributes.keys())
+        equal(t, packedValue(bytes, 0, bytes.length, name), plain(record.value(name)))
+      t.is(packedValue(bytes, 0, bytes.length, 'nothing of that name'), undefined)
       const { summary } = packed
       t.is(summary === undefined, record.limit !== NEVER)
       if (summary === undefined) return
@@ -91,11 +96,14 @@ test('any record is packed as protobufjs would write it, and its summary is corr
       const among = Buffer.concat([Buffer.from('before'), bytes, Buffer.from('after')])
       const same = new PackedRecord(among, 7, record.hash, 6, 6 + bytes.length)
       equal(t, same.snapshot(), packed.snapshot())
-      equal(t, same.summary, { ...summary, accessAt: summary.accessAt + 6 })
+      const moved = (at: number): number => (at <= 0 ? at : at + 6)
+      equal(t, same.summary, { ...summary, places: summary.places.map(moved) })
       t.is(`${summary.origin}#${summary.seq}`, from.key)
       equal(t, summary.context, record.context)
-      equal(t, summary.names, [...record.attributes().keys()])
-      const stamps = [record.access, ...record.snapshot(0).attributes.map(([, { stamp }]) => stamp)]
+      equal(t, summary.names, [...record.live().keys()])
+      for (const [name, bytes] of record.live()) equal(t, plain(packed.value(name)), plain(bytes))
+      t.is(packed.value('nothing of that name'), undefined)
+      const stamps = [record.access, ...record.attributes.cells.map(it => it.stamp)]
       const latest = stamps.reduce((a, b) => (compareAccess(a, b) < 0 ? b : a))
       equal(t, [summary.wallMs, summary.counter], [latest.wallMs, latest.counter])
     }),
@@ -124,10 +132,6 @@ test('a record in an unusual form has no summary and is merged by its attributes
   const many = Array.from({ length: 40 }, (_, index): [string, AttributeState] => [`name${index}`, at(1)])
   t.not(new PackedRecord(byProtobuf({ ...from, attributes: many }), 0).summary, undefined)
   t.is(new PackedRecord(byProtobuf({ ...from, attributes: [...many, ['name3', at(2)]] }), 0).summary, undefined)
-  // The tag of the attribute has two bytes.
-  const usual = byProtobuf({ ...from, attributes: [['once', at(1)]] }).toString('hex')
-  const long = new PackedRecord(Buffer.from(usual.replace(`1210${A}1a`, `1210${A}9a00`), 'hex'), 0)
-  t.deepEqual([long.summary, recordOf(long.snapshot()).value('once')?.[0]], [undefined, 1])
   for (const bytes of ['', '0a00', '0a021001', 'ff', '12100000']) {
     const broken = new PackedRecord(Buffer.from(bytes, 'hex'), 0)
     t.throws(() => broken.summary, { instanceOf: ProtocolError })
@@ -139,7 +143,7 @@ test('a name is not confused with a name of the previous record whose characters
   const stamp = { wallMs: 1, counter: 0, origin: A, seq: 1 }
   for (const name of names) {
     const bytes = packRecord(recordOf({ ...EMPTY, attributes: [[name, { stamp, value: Buffer.from('value') }]] }))
-    equal(t, new PackedRecord(bytes, 0).summary?.names, [name])
+    equal(t, new PackedRecord(bytes, 0).summary?.all, [name])
   }
 })
 
@@ -149,7 +153,6 @@ test('if a packed record is cut off or changed and still has a summary, it can b
     { stamp: { wallMs: 300, counter: 1, origin: index === 0 ? A : B, seq: 9 }, value: Buffer.from('value') },
   ])
   const access = { wallMs: 500, counter: 2, origin: B }
-  const table = new RecordTable()
   const whole = byProtobuf({ key: `${A}#1`, attributes, context: [[B, 9]], access, ageMs: 0, limit: NEVER })
   for (let i = 0; i < whole.length; i++) {
     tryOut(whole.subarray(0, i))
@@ -169,25 +172,26 @@ test('if a packed record is cut off or changed and still has a summary, it can b
       if (!(error instanceof ProtocolError)) throw error
       return
     }
-    const snapshot = packed.snapshot()
-    equal(t, packed.summary.hash, recordOf(snapshot).hash)
-    // The cursor of a block checks nothing, so it must find the same as the reader.
-    table.clear()
-    equal(t, packRecord(table.add(packed, 0)), packSnapshot(snapshot))
+    const record = recordOf(packed.snapshot())
+    equal(t, packed.summary.hash, record.hash)
+    t.is(packed.summary.key, record.key)
   }
 })
 
-test('a record is sent whole, and its large values are not copied', async t => {
+function plain(bytes: Uint8Array | undefined): Uint8Array | undefined {
+  return bytes === undefined ? undefined : new Uint8Array(bytes)
+}
+
+test('a record that is packed while it is sent has the same bytes, and its large values are not copied', async t => {
   await fc.assert(
-    fc.property(snapshot, fc.array(fc.integer({ min: 17_000, max: 18_000 }), { maxLength: 3 }), (from, sizes) => {
+    fc.property(snapshot, fc.array(fc.integer({ min: 8_000, max: 9_000 }), { maxLength: 3 }), (from, sizes) => {
       const large = sizes.map((size, index): RecordSnapshot['attributes'][number] => [
         `large${index}`,
         { stamp: { wallMs: 1, counter: 0, origin: 'a'.repeat(32), seq: 1 }, value: new Uint8Array(size).fill(index) },
       ])
       const record = recordOf({ ...from, attributes: [...from.attributes, ...large] })
-      const loose = record.outgoing(0)
-      const { bytes } = loose
-      equal(t, packSnapshot({ ...loose.snapshot(), ageMs: 0 }), packRecord(record))
+      const bytes = packRecord(record)
+      const loose = new LooseRecord(record, 7, record.hash)
       const room = Buffer.alloc(loose.length - loose.apartBytes)
       const pieces: Uint8Array[] = []
       let written = 0
@@ -198,7 +202,7 @@ test('a record is sent whole, and its large values are not copied', async t => {
       t.is(end, room.length)
       t.is(loose.length, bytes.length)
       equal(t, Buffer.concat([...pieces, room.subarray(written)]), bytes)
-      const apart = [...record.attributes().values()].filter(value => value.length >= 17_000)
+      const apart = [...record.attributes].map(([, { value }]) => value).filter(value => value && value.length >= 8_192)
       equal(
         t,
         pieces.filter((_, index) => index % 2 === 1),

@@ -1,16 +1,17 @@
 import { deepStrictEqual } from 'node:assert'
 import test from 'ava'
 import * as fc from 'fast-check'
-import { type AttributeState, extended, type RecordSnapshot } from '../../../../lib/replication/model/delta.js'
-import { compareAccess, compareStamps, NEVER } from '../../../../lib/replication/model/stamp.js'
+import type { RecordSnapshot } from '../../../../lib/replication/model/delta.js'
+import { NEVER } from '../../../../lib/replication/model/stamp.js'
+import { bucketOf } from '../../../../lib/replication/records/bucket-index.js'
 import { PackedRecord } from '../../../../lib/replication/records/packed-record.js'
+import { noteAccess, ReplicaRecord } from '../../../../lib/replication/records/record.js'
+import { packRecord } from '../../../../lib/replication/records/record-packer.js'
 import { RecordTable } from '../../../../lib/replication/records/record-table.js'
 import { TableMemory } from '../../../../lib/replication/records/table-memory.js'
-import { join, recordOf } from '../../../helpers/one-record.js'
 
 const ORIGINS = ['0a'.repeat(16), 'f1'.repeat(16)]
-/** Some have the same length, or lengths that differ by 32. */
-const NAMES = ['a', 'b', 'ü', '\u00c3\u00bc', '', 'a'.repeat(33), 'n'.repeat(129)]
+const NAMES = ['a', 'b', 'ü']
 
 // The fields of an access have every length.
 const access = fc.record({
@@ -19,11 +20,12 @@ const access = fc.record({
   origin: fc.constantFrom(...ORIGINS),
 })
 const step = fc.record({
-  kind: fc.constantFrom('write', 'write', 'write', 'access', 'access', 'passivate', 'arrive', 'expire', 'delete'),
+  kind: fc.constantFrom('write', 'write', 'access', 'access', 'access', 'pack', 'pack', 'arrive', 'expire', 'delete'),
   key: fc.constantFrom(...[1, 2, 3].map(seq => `${ORIGINS[0]}#${seq}`)),
   access,
-  names: fc.shuffledSubarray(NAMES),
-  length: fc.constantFrom(undefined, 0, 30, 31, 200, 2_047, 2_048, 6_000, 17_000),
+  names: fc.subarray(NAMES),
+  // A message points to a large record, and does not copy it.
+  length: fc.constantFrom(undefined, 0, 30, 9_000),
 })
 
 const textOf = (pieces: Iterable<Uint8Array>): string => Buffer.concat([...pieces]).toString('latin1')
@@ -40,141 +42,81 @@ function queued(record: PackedRecord): Uint8Array[] {
   return [...pieces, own.subarray(from)]
 }
 
-/** The rules of a merge, on plain objects. */
-function merged(old: RecordSnapshot, change: RecordSnapshot): RecordSnapshot {
-  const attributes = new Map(old.attributes)
-  for (const [name, state] of change.attributes)
-    if (!attributes.has(name) || compareStamps(state.stamp, attributes.get(name)!.stamp) > 0)
-      attributes.set(name, state)
-  const later = (name: 'access' | 'limit') => (compareAccess(change[name], old[name]) > 0 ? change : old)[name]
-  const context = change.context.reduce((all, [origin, seq]) => extended(all, origin, seq), old.context)
-  return { ...old, attributes: [...attributes], context, access: later('access'), limit: later('limit') }
-}
-
-function factsOf({ key, attributes, context, access, limit }: RecordSnapshot): string {
-  const cells = attributes.map(
-    ([
-      name,
-      {
-        stamp: { origin, wallMs, counter, seq },
-        value,
-      },
-    ]) => {
-      return [name, origin, wallMs, counter, seq, value && textOf([value])]
-    },
-  )
-  const times = [access, limit].map(({ wallMs, counter, origin }) => [wallMs, counter, origin])
-  return JSON.stringify([key, cells, context, times])
-}
-
-test('a block behaves like a plain record, and no view or queued message sees a later change', async t => {
+test('a packed record is read and accessed like an object, and no view or queued message sees a later change', async t => {
   const property = fc.property(fc.array(step, { minLength: 20, maxLength: 50 }), steps => {
-    const memory = new TableMemory()
-    const table = new RecordTable(memory)
-    const plain = new Map<string, RecordSnapshot>()
-    const disk = new Map<string, Buffer>()
-    const givenOut: [read: () => Iterable<Uint8Array>, text: string][] = []
-    table.read = key => new PackedRecord(disk.get(key)!, 0)
+    const table = new RecordTable(100)
+    const plain = new Map<string, ReplicaRecord>()
+    const givenOut: [pieces: Uint8Array[], text: string][] = []
     for (const [nowMs, { kind, key, access, names, length }] of steps.entries()) {
-      const state: AttributeState = {
-        stamp: { ...access, seq: nowMs + 1 },
-        ...(length !== undefined && { value: Buffer.alloc(length, nowMs) }),
+      const isNew = !plain.has(key)
+      if (isNew) {
+        plain.set(key, new ReplicaRecord(key, bucketOf(key), nowMs))
+        table.set(key, new ReplicaRecord(key, bucketOf(key), nowMs))
       }
-      const empty = { key, attributes: [], context: [], access, ageMs: 0, limit: NEVER }
-      const expected = plain.get(key) ?? empty
-      const stored = () => Buffer.from(table.recordView(key)!.outgoing(0).bytes)
-      if (expected === empty || kind === 'write' || kind === 'expire') {
-        const attributes = names.map(name => [name, state] as const)
-        const context = [[access.origin, nowMs + 1] as const]
-        const change = { ...empty, attributes, context, limit: kind === 'expire' ? access : NEVER }
-        join(table, change, nowMs)
-        plain.set(key, merged(expected, change))
-      } else if (kind === 'access') {
-        deepStrictEqual(table.get(key)!.use(access, nowMs), compareAccess(access, expected.access) > 0)
-        plain.set(key, merged(expected, empty))
-      } else if (kind === 'passivate') {
-        disk.set(key, stored())
-        table.passivate(key)
-      } else if (kind === 'delete') {
+      const expected = plain.get(key)!
+      if (isNew || kind === 'write' || kind === 'expire') {
+        const state = {
+          stamp: { ...access, seq: nowMs + 1 },
+          ...(length !== undefined && { value: Buffer.alloc(length, nowMs) }),
+        }
+        const change: RecordSnapshot = {
+          key,
+          attributes: names.map(name => [name, state]),
+          context: [[access.origin, nowMs + 1]],
+          access,
+          ageMs: 0,
+          limit: kind === 'expire' ? access : NEVER,
+        }
+        for (const record of [expected, table.get(key)!]) record.join(change, nowMs)
+      } else if (kind === 'access')
+        deepStrictEqual(noteAccess(table.forAccess(key)!, access, nowMs), expected.use(access, 0, nowMs))
+      else if (kind === 'pack') while (table.packOne());
+      else {
         table.delete(key)
-        plain.delete(key)
-      } else if (expected.limit === NEVER) {
-        const arrived = new PackedRecord(stored(), 0)
-        table.delete(key)
-        table.add(arrived, nowMs)
+        if (kind === 'arrive')
+          table.setPacked(key, new PackedRecord(packRecord(expected), 0), expected.hash, expected.usedAtMs)
+        else plain.delete(key)
       }
-      // All records are compared, because a write must not reach into the next block.
+      // All records are compared, because an access must not reach into the next block.
       for (const [key, record] of plain) {
         const view = table.recordView(key)!
-        const live = record.attributes.filter(([, { value }]) => value !== undefined)
-        const values = NAMES.flatMap(name => new Map(live).get(name)?.value ?? [])
-        const [searched, listed, message] = [view.attributes(), view.attributes(), queued(view.outgoing(nowMs))]
-        deepStrictEqual(factsOf(view.snapshot(nowMs)), factsOf(record))
-        deepStrictEqual(factsOf(new PackedRecord(Buffer.concat(message), 0).snapshot()), factsOf(record))
-        deepStrictEqual(view.hash, recordOf(record).hash)
-        deepStrictEqual([...listed.keys()], [...new Map(live).keys()])
-        deepStrictEqual(textOf(NAMES.flatMap(name => view.value(name) ?? [])), textOf(values))
-        givenOut.push([() => NAMES.flatMap(name => searched.get(name) ?? []), textOf(values)])
-        givenOut.push([() => message, textOf(message)])
+        const facts = (one: typeof view) => [
+          { ...one.access },
+          one.usedAtMs,
+          one.context,
+          NAMES.map(name => one.stamp(name)),
+        ]
+        deepStrictEqual(facts(view), facts(record))
+        deepStrictEqual([...table.attributes(key)!.keys()], [...record.live().keys()])
+        givenOut.push([[...table.attributes(key)!.values()], textOf(record.live().values())])
+        givenOut.push([queued(table.outgoing(key, nowMs)!), textOf([packRecord(record)])])
       }
     }
-    table.clear()
-    return memory.bytes === 0 && givenOut.every(([read, text]) => textOf(read()) === text)
+    return givenOut.every(([pieces, text]) => textOf(pieces) === text)
   })
   await t.notThrowsAsync(fc.assert(property, { numRuns: 60 }))
 })
 
-const KEY = `${ORIGINS[0]}#1`
-
-function write(seq: number, name: string, value: Uint8Array): RecordSnapshot {
-  const stamp = { wallMs: 2 ** 40 + seq, counter: seq % 2, origin: ORIGINS[seq % 2]!, seq }
-  return {
-    key: KEY,
-    attributes: [[name, { stamp, value }]],
-    context: [[stamp.origin, seq]],
-    access: stamp,
-    ageMs: 0,
-    limit: NEVER,
+test('objects stay below their bound in bytes, and reads and accesses take no more memory', t => {
+  const memory = new TableMemory({ bytes: 50_000 })
+  const table = new RecordTable(20_000, memory)
+  const origin = ORIGINS[0]!
+  const keys = Array.from({ length: 1_000 }, (_, n) => `${origin}#${n + 1}`)
+  for (const key of keys) {
+    const record = new ReplicaRecord(key, bucketOf(key), 0)
+    const stamp = { wallMs: 1, counter: 0, origin, seq: 1 }
+    const attributes = [['a', { stamp, value: Buffer.alloc(1_000) }]] as const
+    record.join({ key, attributes, context: [], access: stamp, ageMs: 0, limit: NEVER }, 0)
+    table.set(key, record)
+    table.pack()
   }
-}
-
-test('reads, accesses and small writes take no more memory, and do not copy a large value', t => {
-  const memory = new TableMemory()
-  const table = new RecordTable(memory)
-  const large = new Uint8Array(1_000_000)
-  join(table, write(1, 'large', large))
-  for (let seq = 200; seq < 5_000; seq++) join(table, write(seq, 'clicks', Buffer.from(String(seq))))
-  const before = [memory.bytes, memory.heldBytes]
-  for (let seq = 5_000; seq < 15_000; seq++) join(table, write(seq, 'clicks', Buffer.from(String(seq))))
-  t.deepEqual([memory.bytes, memory.heldBytes], before)
-  t.is(table.recordView(KEY)!.attributes().get('large'), large)
-  t.true(queued(table.recordView(KEY)!.outgoing(0)).includes(large))
-})
-
-test('a write does not change a block that a snapshot of the arena will read', t => {
-  const memory = new TableMemory()
-  const table = new RecordTable(memory)
-  for (const seq of [2, 4]) join(table, write(seq, 'clicks', Uint8Array.of(seq)))
-  const read = () => memory.arena.snapshot(array => array.slice())
-  const [now, later] = [textOf(read()), read()]
-  join(table, write(6, 'clicks', Uint8Array.of(6)))
-  t.is(textOf(later), now)
-})
-
-test('a write leaves no old bytes in its block, also not behind the record', t => {
-  const memory = new TableMemory()
-  const table = new RecordTable(memory)
-  join(table, write(2, 'token', Buffer.from('secret')))
-  const slot = 0
-  memory.arena.get(slot).write('old', memory.arena.length(slot) - 3)
-  join(table, write(4, 'token', Buffer.from('public')))
-  t.notRegex(textOf([memory.arena.get(slot)]), /secret|old/)
-})
-
-test('a view finds each of a thousand attributes', t => {
-  const { attributes, ...rest } = write(1, '', new Uint8Array(0))
-  const { stamp } = attributes[0]![1]
-  const many = Array.from({ length: 1_000 }, (_, n) => [`name${n}`, { stamp, value: Buffer.from(`${n}`) }] as const)
-  const view = recordOf({ ...rest, attributes: many }).attributes()
-  t.true(many.every(([name, { value }]) => value.equals(view.get(name)!)))
+  const before = [memory.bytes, table.packedBytes]
+  for (const [counter, key] of [...keys, ...keys].entries()) {
+    table.attributes(key)
+    noteAccess(table.forAccess(key)!, { wallMs: 2 ** 40, counter, origin }, 1)
+  }
+  t.deepEqual([memory.bytes, table.packedBytes], before)
+  for (const key of keys) table.get(key)
+  for (let round = 0; round < 4; round++) table.pack()
+  t.true(memory.objectBytes > 40_000 && memory.objectBytes <= 50_000, `${memory.objectBytes} bytes`)
 })

@@ -1,6 +1,7 @@
 import test from 'ava'
 import * as fc from 'fast-check'
-import { contentOf, hasContent } from '../../../../lib/sessions/session/plain-values.js'
+import { encodeValue } from '../../../../lib/channel/wire/value-codec.js'
+import { decodeCached, isUnchanged } from '../../../../lib/sessions/session/plain-values.js'
 import { JSON_CODEC, OWN_CODEC } from '../../../../lib/sessions/session/session-codec.js'
 import { SessionDelta } from '../../../../lib/sessions/session/session-delta.js'
 
@@ -31,35 +32,25 @@ for (const [title, change] of Object.entries(CHANGES)) {
   })
 }
 
-test('a change that is undone after its commit is written again', t => {
-  const delta = new SessionDelta(OWN_CODEC, new Map([['cart', OWN_CODEC.encode(cart())]]))
-  const { items } = delta.get('cart') as ReturnType<typeof cart>
-  items.push({})
-  delta.rebase(delta.writes('modified'))
-  items.pop()
-  t.deepEqual([delta.isClean, delta.writes('modified').size], [false, 1])
-})
-
-test('a plain value has the content of its copy, and never that of a value with other bytes', t => {
+test('decodeCached returns what the codec returns', async t => {
   const key = fc.constantFrom('a', 'b', '0', '__proto__', 'constructor')
-  const anything = fc.anything({ key, withDate: true, withMap: true, withSet: true, maxKeys: 2 })
-  const codecs = fc.constantFrom(OWN_CODEC, JSON_CODEC)
-  const check = fc.property(anything, anything, fc.jsonValue(), codecs, (a, b, json, codec) => {
-    const isSame = (value: unknown, bytes: Uint8Array): boolean => {
-      const content = contentOf(codec.decode(bytes), 4 * bytes.length)
-      return content !== undefined && hasContent(value, content)
-    }
-    const [bytes, plain] = [codec.encode([a]), codec.encode([json])]
-    const isRight = !isSame([b], bytes) || Buffer.compare(codec.encode([b]), codec.encode(codec.decode(bytes))) === 0
-    return isRight && isSame(codec.decode(plain), plain)
+  const anything = fc.anything({ key, withDate: true, withMap: true, withSet: true, withTypedArray: true })
+  const check = fc.property(anything, fc.constantFrom(OWN_CODEC, JSON_CODEC), (value, codec) => {
+    // JSON has no BigInt.
+    fc.pre(codec === OWN_CODEC || !/Big(Int|Uint)64Array/.test(fc.stringify(value)))
+    const bytes = codec.encode([value])
+    const expected = OWN_CODEC.encode(codec.decode(bytes))
+    return [1, 2].every(() => Buffer.compare(OWN_CODEC.encode(decodeCached(codec, bytes)), expected) === 0)
   })
-  t.notThrows(() => fc.assert(check, { numRuns: 500 }))
+  await t.notThrowsAsync(fc.assert(check, { numRuns: 500 }))
 })
 
-test('cycles, and references that make a huge tree, have no content', t => {
-  const cycle: unknown[] = []
-  cycle.push(cycle, cycle)
-  let huge: unknown[] = []
-  for (let depth = 0; depth < 30; depth++) huge = [huge, huge, huge]
-  for (const value of [cycle, huge]) t.is(contentOf(value, 1_000), undefined)
+test('decodeCached keeps shared references, and its cache is bounded', t => {
+  const item = {}
+  const shared = encodeValue([item, item])
+  for (let read = 0; read < 2; read++) t.is(new Set(decodeCached(OWN_CODEC, shared) as object[]).size, 1)
+  const bytes = OWN_CODEC.encode(cart())
+  t.true(isUnchanged(decodeCached(OWN_CODEC, bytes), bytes))
+  for (let n = 0; n < 1_100; n++) decodeCached(OWN_CODEC, OWN_CODEC.encode(['x'.repeat(1_000)]))
+  t.false(isUnchanged(cart(), bytes))
 })

@@ -72,7 +72,7 @@ test('a record whose write failed does not give its key to the next one', t => {
 
 test('all partitions together keep no more in memory than one scope', t => {
   const { store, clock } = loneStore({
-    replication: { ringBytes: 100_000, tombstonesMax: 50 },
+    replication: { unpackedRecordsMax: 500, ringBytes: 100_000, tombstonesMax: 50 },
   })
   for (let n = 0; n < 2_000; n++) {
     const { key } = store.create(new Map([['id', encodeText(`session ${n}`)]]))
@@ -85,6 +85,7 @@ test('all partitions together keep no more in memory than one scope', t => {
   t.deepEqual(placement, { held: 128, led: 128, complete: 128, records: 1_500, ...guests })
   t.is(replication.records, 1_500)
   t.is(replication.startedAlone, 128)
+  t.true(replication.unpacked <= 500)
   t.true(replication.tombstones <= 50)
   t.true(replication.ringBytes <= 100_000)
 })
