@@ -69,11 +69,11 @@ export function judgeHello(context: HandshakeContext, hello: Hello, nowMs: numbe
 function knownTo({ member: { id: caller }, purpose, hasMembers }: Hello, table: MemberTable): Welcome['known'] {
   if (purpose === 'data' || purpose === 'bulk') return []
   // The caller must learn that it was held for dead, whatever else is cut off.
-  const own = table.absent.filter(({ id }) => id === caller).map(member => ({ member, absent: true }))
+  const own = table.remembered.absent.filter(({ id }) => id === caller).map(member => ({ member, absent: true }))
   if (hasMembers) return own
   const live = table.members.map(member => ({ member, absent: false }))
   // The caller may reach a member that this one has lost. But most are dead hosts, whose dials would hold up the others.
-  const lost = table.absent.filter(({ id }) => id !== caller && !table.hasEnded(id)).slice(-LOST_MAX)
+  const lost = table.remembered.absent.filter(({ id }) => id !== caller && !table.hasEnded(id)).slice(-LOST_MAX)
   return [...own, ...live, ...lost.map(member => ({ member, absent: true }))].slice(0, KNOWN_MAX)
 }
 

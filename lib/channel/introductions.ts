@@ -91,7 +91,7 @@ export class Introductions {
    * that joined by the same member at the same moment learn of each other here.
    */
   compare(member: Member, view: string, nowMs: number): void {
-    const isDialling = (this.#deps.table()?.dialling ?? 0) > 0
+    const isDialling = (this.#deps.table()?.dials.active ?? 0) > 0
     const { slowdown } = this.#deps.health
     // Each request costs a handshake. While a large group forms, the next welcome brings a list anyway.
     if (isDialling && (slowdown > 1 || nowMs - this.#listedAtMs < 2 * LIST_GAP_MS)) return

@@ -8,7 +8,7 @@ const cluster = await createCluster({
   membership: JSON.parse(membership),
   receiver: { address: '127.0.0.1', port: 0 },
 })
-process.on('message', () => process.send?.({ records: digestOf(cluster.replication.replica.bucketHashes()) }))
+process.on('message', () => process.send?.({ records: digestOf(cluster.replication.replica.copy.buckets.hashes) }))
 process.on('disconnect', () => process.exit())
 process.send?.({ joined: cluster.channel.local.id })
 

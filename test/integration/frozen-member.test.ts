@@ -53,7 +53,7 @@ testWith('SIGSTOP')(
     t.true(slowestMs < 2_500, `${slowestMs} ms`)
 
     process.kill(child.pid ?? 0, 'SIGCONT')
-    const wanted = (): string => JSON.stringify(here.replication.replica.bucketHashes())
+    const wanted = (): string => JSON.stringify(here.replication.replica.copy.buckets.hashes)
     let got = ''
     for (let round = 0; round < 100 && got !== wanted(); round++) {
       child.send({})

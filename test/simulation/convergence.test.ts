@@ -18,7 +18,7 @@ function node(name: MemberId, context?: ReadonlyMap<MemberId, number>, limit: Ac
     ready: true,
     stats: () => ({ divergences: 0, hashesWrong: 0 }),
     digest: () => [{ origin: 'c', base: 3, ranges: [] }],
-    bucketHashes: () => [{ high: limit.wallMs, low: context === undefined ? 0 : 1 }],
+    copy: { buckets: { hashes: [{ high: limit.wallMs, low: context === undefined ? 0 : 1 }] } },
     keys: () => (context === undefined ? [] : [KEY]),
     inspect: () => context && { key: KEY, context, limit, attributes: { cells: [] } },
     isUpholding: () => false,

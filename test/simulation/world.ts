@@ -88,7 +88,7 @@ export class World {
   /** A member lets a record expire now. */
   expires(key: RecordKey, { replica }: SimNode): void {
     if (!this.expired.has(key)) this.expired.set(key, this.absences.observedAtMs)
-    const { origin } = replica
+    const { origin } = replica.copy
     // It has seen all of its own, this one included.
     const seq = replica.digest().find(entry => entry.origin === origin)!.base
     this.expiries.set(key, [...(this.expiries.get(key) ?? []), { origin, seq }])

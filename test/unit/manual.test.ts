@@ -31,7 +31,7 @@ import { ThrottlerStorageTribeline } from '../../lib/state/nestjs-throttler.js'
 import { RateLimitStore } from '../../lib/state/rate-limit.js'
 import { SimCluster } from '../../lib/testing/index.js'
 import { createAjpServer } from '../../lib/web/ajp/index.js'
-import { REBALANCE_DEFAULTS } from '../../lib/web/balance/options.js'
+import { resolveRebalance } from '../../lib/web/balance/options.js'
 import session from '../../lib/web/http/express-session.js'
 import { clusterSession, type RouteCookieOptions } from '../../lib/web/http/index.js'
 import { StoredSessions } from '../../lib/web/http/stores/stored-sessions.js'
@@ -308,7 +308,7 @@ test('the manual has the defaults of createCluster', t => {
   const { interceptors: _interceptors, security: _security, ...plain } = channel
   const { rules: _rules, ...tuning } = replication
   const spread = { ...sessions, ...limit, ...PLACEMENT_DEFAULTS, ...BACKUP_TIME_DEFAULTS, quorum }
-  const all = defaults({ ...plain, replication: tuning, sessions: spread, users, rebalance: REBALANCE_DEFAULTS })
+  const all = defaults({ ...plain, replication: tuning, sessions: spread, users, rebalance: resolveRebalance({}) })
   const table = documented(CLUSTER)
   const others = [
     'codec',

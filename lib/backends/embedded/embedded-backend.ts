@@ -209,8 +209,8 @@ export class EmbeddedBackend implements SessionBackend {
 
   forgetExpired(): boolean {
     for (const { replica } of this.#partitioned?.partitions.copies.values() ?? [])
-      if (replica.forgetExpired()) return true
-    return this.#replicated.replica.forgetExpired()
+      if (replica.copy.forgetExpired()) return true
+    return this.#replicated.replica.copy.forgetExpired()
   }
 
   quorumRegained(): void {

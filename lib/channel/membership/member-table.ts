@@ -41,8 +41,8 @@ export class MemberTable {
   readonly #options: MemberTableOptions
   readonly #emit: (effect: MemberEffect) => void
   readonly #entries = new Map<MemberId, MemberEntry>()
-  readonly #remembered: RememberedMembers
-  readonly #dials: DialBook
+  readonly remembered: RememberedMembers
+  readonly dials: DialBook
   #redialMs: number
   #token = 0
   #sorted: readonly Member[] | undefined
@@ -59,8 +59,8 @@ export class MemberTable {
     this.#random = random
     this.#options = options
     this.#emit = emit
-    this.#remembered = new RememberedMembers(options.rememberedMax, options.forgetMemberAfterMs)
-    this.#dials = new DialBook(random, {
+    this.remembered = new RememberedMembers(options.rememberedMax, options.forgetMemberAfterMs)
+    this.dials = new DialBook(random, {
       atOnceMax: options.dialsMax,
       entriesMax: options.membersMax,
       backOffMinMs: options.backOffMinMs,
@@ -74,23 +74,6 @@ export class MemberTable {
     return this.#sorted
   }
 
-  get absent(): readonly Member[] {
-    return this.#remembered.absent
-  }
-
-  get rememberedCount(): number {
-    return this.#remembered.size
-  }
-
-  get dialling(): number {
-    return this.#dials.active
-  }
-
-  /** Addresses of members that were heard of, and whose first dial is queued or running. */
-  get pendingDials(): Endpoint[] {
-    return this.#dials.pending
-  }
-
   get(id: MemberId): Member | undefined {
     return this.#entries.get(id)?.member
   }
@@ -98,18 +81,18 @@ export class MemberTable {
   standing(id: MemberId): MemberStanding {
     const entry = this.#entries.get(id)
     if (entry) return entry.deadlineMs === undefined ? 'alive' : 'suspect'
-    return this.#remembered.get(id)?.standing ?? 'unknown'
+    return this.remembered.get(id)?.standing ?? 'unknown'
   }
 
   /** Whether the process of a member that is gone has certainly ended. Otherwise it may only be isolated. */
   hasEnded(id: MemberId): boolean {
-    const former = this.#remembered.get(id)
+    const former = this.remembered.get(id)
     return former !== undefined && hasEnded(former)
   }
 
   /** See `GroupView.isVacant`. */
   isVacant(id: MemberId): boolean {
-    return this.#remembered.get(id)?.isVacant === true
+    return this.remembered.get(id)?.isVacant === true
   }
 
   /** Whether no datagram of a live member came for `dropTime`: multicast is broken between us, or not in use. */
@@ -137,7 +120,7 @@ export class MemberTable {
   isCalm(nowMs: number, lateMs: number): boolean {
     for (const { isExpected, token, deadlineMs, heardMs } of this.#entries.values())
       if (isExpected || token !== 0 || deadlineMs !== undefined || nowMs - heardMs >= lateMs) return false
-    return this.#dials.isIdle
+    return this.dials.isIdle
   }
 
   /** From now on, only the silence of these members means something. Undefined: that of all. */
@@ -160,7 +143,7 @@ export class MemberTable {
     const { member, incarnation, count } = heartbeat
     if (member.id === this.#local.id) return false
     const entry = this.#entries.get(member.id)
-    const known = entry ?? this.#remembered.get(member.id)
+    const known = entry ?? this.remembered.get(member.id)
     if (known && (incarnation < known.incarnation || count <= known.count)) {
       if (entry && via === 'datagram' && count === entry.count) entry.datagramMs = nowMs
       else this.counts.oldHeartbeats++
@@ -186,12 +169,12 @@ export class MemberTable {
   /** Another member has named this process, or the process has dialled us. That is at most a reason to dial. */
   hint(member: Member, nowMs: number, source?: HintSource): void {
     if (member.id === this.#local.id || sameEndpoint(this.#local, member) || this.#entries.has(member.id)) return
-    const former = this.#remembered.get(member.id)
+    const former = this.remembered.get(member.id)
     if (former && former.standing !== 'absent') {
       this.counts.ghostHeartbeats++
       return
     }
-    this.#dials.want(member, member.id, nowMs, source)
+    this.dials.want(member, member.id, nowMs, source)
     // An earlier process of this name has moved to another address or is gone, so it is verified now.
     for (const other of this.#entries.values()) {
       if (other.member.name === member.name) this.#verify(other, 'ended', nowMs)
@@ -208,8 +191,8 @@ export class MemberTable {
   /** A dial is over. Returns true if the process that responded is a member now. */
   dialled(endpoint: Endpoint, outcome: DialOutcome, nowMs: number): boolean {
     const self = outcome.kind === 'refused' && outcome.self
-    this.#dials.finished(endpoint, outcome.kind === 'welcome' || self, nowMs)
-    if (outcome.kind === 'failed' && outcome.isRefused) this.#remembered.vacate(endpoint.host, endpoint.port)
+    this.dials.finished(endpoint, outcome.kind === 'welcome' || self, nowMs)
+    if (outcome.kind === 'failed' && outcome.isRefused) this.remembered.vacate(endpoint.host, endpoint.port)
     const accepted =
       outcome.kind === 'welcome' && outcome.member.id !== this.#local.id && this.#welcomed(endpoint, outcome, nowMs)
     this.#dial(nowMs)
@@ -245,7 +228,7 @@ export class MemberTable {
     const entry = this.#entries.get(member.id)
     if (entry) this.#remove(entry, 'left', nowMs)
     else if (member.id !== this.#local.id) {
-      this.#remembered.put({ member, standing: 'left', incarnation: 0, count: 0, sinceMs: nowMs, isRefused: false })
+      this.remembered.put({ member, standing: 'left', incarnation: 0, count: 0, sinceMs: nowMs, isRefused: false })
     }
   }
 
@@ -268,18 +251,18 @@ export class MemberTable {
       } else if (!this.#isWatched(entry)) entry.heardMs = nowMs
       else if (nowMs - entry.heardMs >= slowdown * this.#options.dropTimeMs) this.#verify(entry, 'silence', nowMs)
     }
-    this.#remembered.sweep(nowMs)
-    this.#dials.sweep(nowMs)
+    this.remembered.sweep(nowMs)
+    this.dials.sweep(nowMs)
     if (nowMs >= this.#redialMs) {
       this.#redialMs = this.#nextRedialMs(nowMs)
-      for (const member of this.#remembered.rotate(REDIALS_MAX)) this.#dials.want(member, undefined, nowMs)
+      for (const member of this.remembered.rotate(REDIALS_MAX)) this.dials.want(member, undefined, nowMs)
     }
     this.#dial(nowMs)
   }
 
   #welcomed(endpoint: Endpoint, welcome: Extract<DialOutcome, { kind: 'welcome' }>, nowMs: number): boolean {
     const { member, incarnation } = welcome
-    const former = this.#remembered.get(member.id)
+    const former = this.remembered.get(member.id)
     if (former && former.standing !== 'absent') {
       this.counts.membersRefused++
       return false
@@ -290,8 +273,8 @@ export class MemberTable {
       if (sameEndpoint(other.member, member) || sameEndpoint(other.member, endpoint))
         this.#remove(other, 'superseded', nowMs)
     }
-    this.#remembered.supersede(member.host, member.port, member.id)
-    this.#remembered.supersede(endpoint.host, endpoint.port, member.id)
+    this.remembered.supersede(member.host, member.port, member.id)
+    this.remembered.supersede(endpoint.host, endpoint.port, member.id)
     const entry = this.#entries.get(member.id)
     if (entry) {
       entry.incarnation = Math.max(entry.incarnation, incarnation)
@@ -302,7 +285,7 @@ export class MemberTable {
       this.counts.membersRefused++
       return false
     }
-    this.#remembered.remove(member.id)
+    this.remembered.remove(member.id)
     const resumed = Math.max(incarnation, former?.incarnation ?? 0)
     this.#entries.set(member.id, memberEntry(member, resumed, former?.count ?? 0, nowMs))
     this.#sorted = undefined
@@ -353,12 +336,12 @@ export class MemberTable {
     const { member, incarnation, count } = entry
     this.#entries.delete(member.id)
     this.#sorted = undefined
-    this.#remembered.put({ member, standing, incarnation, count, sinceMs: nowMs, isRefused })
+    this.remembered.put({ member, standing, incarnation, count, sinceMs: nowMs, isRefused })
     this.#emit({ kind: 'disappeared', member, reason })
   }
 
   #dial(nowMs: number): void {
-    for (let endpoint = this.#dials.take(nowMs); endpoint; endpoint = this.#dials.take(nowMs)) {
+    for (let endpoint = this.dials.take(nowMs); endpoint; endpoint = this.dials.take(nowMs)) {
       this.#emit({ kind: 'dial', endpoint })
     }
   }

@@ -108,10 +108,10 @@ export class ChannelSender {
     this.#members.set(member.id, queue)
     this.#lastTo = undefined
     const unclaimed = this.#unclaimed.get(member.id)
-    if (unclaimed === undefined) return queue.connectControl()
+    if (unclaimed === undefined) return queue.control.connect()
     this.#unclaimed.delete(member.id)
     unclaimed.timer.cancel()
-    queue.adoptControl(unclaimed.connection)
+    queue.control.adopt(unclaimed.connection)
   }
 
   /** Stops serving a member; what waits for it settles as `disappeared`. After `left`, what was handed to its connections still leaves. */
@@ -234,7 +234,7 @@ export class ChannelSender {
   /** Sends a frame over the member's control connection. `false`: no such member, or too much waits already. */
   sendControl(memberId: MemberId, frame: Frame, needsConfirmation = true): boolean {
     // The connection to a busy member can seem dead, and a goodbye cannot wait for another one.
-    if (frame.kind === 'goodbye') this.#members.get(memberId)?.releaseControl()
+    if (frame.kind === 'goodbye') this.#members.get(memberId)?.control.release()
     return this.#members.get(memberId)?.putControl(encodeFrame(frame), needsConfirmation) ?? false
   }
 
@@ -280,7 +280,7 @@ export class ChannelSender {
   echo(memberId: MemberId, timeoutMs: number, done: (clusterTime: number | undefined) => void): void {
     const queue = this.#members.get(memberId)
     const nonce = this.#random.uint32()
-    const asked = this.#echoes.size < ECHO_LIMIT && !this.#echoes.has(nonce) && queue?.controlOpen === true
+    const asked = this.#echoes.size < ECHO_LIMIT && !this.#echoes.has(nonce) && queue?.control.open === true
     if (!asked || queue?.putControl(encodeFrame({ kind: 'echo', nonce })) !== true) {
       return this.#clock.soon(() => done(undefined))
     }
@@ -323,7 +323,7 @@ export class ChannelSender {
 
   #keep(id: MemberId, connection: OutgoingConnection): void {
     const member = this.#members.get(id)
-    if (member !== undefined) return member.adoptControl(connection)
+    if (member !== undefined) return member.control.adopt(connection)
     this.#drop(id)
     const oldest = this.#unclaimed.keys().next()
     if (this.#unclaimed.size >= UNCLAIMED_LIMIT && !oldest.done) this.#drop(oldest.value)

@@ -3,7 +3,7 @@ import type { Member } from '../membership/member.js'
 import type { Frame } from '../wire/messages.js'
 import { Lane, type LaneHandlers, type LaneItem } from './lane.js'
 import { LaneSet, type QueueOptions } from './lane-set.js'
-import type { DialContext, OutgoingConnection } from './outgoing-connection.js'
+import type { DialContext } from './outgoing-connection.js'
 
 interface MemberQueueHandlers {
   ended(member: Member, end: StreamEnd): void
@@ -22,7 +22,7 @@ export class MemberQueue {
   readonly #context: DialContext
   readonly #options: QueueOptions
   readonly #handlers: MemberQueueHandlers
-  readonly #control: Lane
+  readonly control: Lane
   readonly #library: LaneSet
   /** Made for the first message. */
   #application: LaneSet | undefined
@@ -34,9 +34,9 @@ export class MemberQueue {
     this.#context = context
     this.#options = options
     this.#handlers = handlers
-    this.#control = this.#lane('control', { dequeued() {}, empty: () => this.#library.refill() }, () => {})
+    this.control = this.#lane('control', { dequeued() {}, empty: () => this.#library.refill() }, () => {})
     this.#library = this.#laneSet(options, () => {})
-    this.#lanes = [...this.#library.all, this.#control]
+    this.#lanes = [...this.#library.all, this.control]
   }
 
   get closed(): boolean {
@@ -63,13 +63,9 @@ export class MemberQueue {
     return this.#lanes.reduce((sum, lane) => sum + lane.unacknowledged, 0)
   }
 
-  get controlOpen(): boolean {
-    return this.#control.open
-  }
-
   /** For how many ticks the member has owed a response. Bulk and the application's listeners may rightly take long. */
   get silentTicks(): number {
-    return this.#library.data.reduce((limit, lane) => Math.max(limit, lane.silentTicks), this.#control.silentTicks)
+    return this.#library.data.reduce((limit, lane) => Math.max(limit, lane.silentTicks), this.control.silentTicks)
   }
 
   get isCalm(): boolean {
@@ -87,18 +83,10 @@ export class MemberQueue {
     for (const lane of this.#lanes) if (lane.silentTicks === 0) lane.ask()
   }
 
-  adoptControl(connection: OutgoingConnection): void {
-    this.#control.adopt(connection)
-  }
-
-  connectControl(): void {
-    this.#control.connect()
-  }
-
   /** `false`: too much is waiting, or the member is gone. */
   putControl(frame: Uint8Array, needsConfirmation = true): boolean {
-    if (this.#closed || this.#control.queued >= CONTROL_QUEUE_LIMIT) return false
-    this.#control.put({
+    if (this.#closed || this.control.queued >= CONTROL_QUEUE_LIMIT) return false
+    this.control.put({
       frame,
       body: undefined,
       bytes: frame.length,
@@ -120,10 +108,6 @@ export class MemberQueue {
   close(graceful: boolean): void {
     this.#closed = true
     for (const lane of this.#lanes) lane.close(graceful)
-  }
-
-  releaseControl(): void {
-    this.#control.release()
   }
 
   #openApplication(): LaneSet {

@@ -20,7 +20,7 @@ export interface LimitedCopy {
 export class SharedLimits {
   readonly recentDeltas: RecentDeltas
   readonly records: TableMemory
-  readonly #copies = new Set<LimitedCopy>()
+  readonly copies: Set<LimitedCopy> = new Set()
   #reads = 0
   /** `records.diskBytes` at the first call of {@link mayReadMore} in this turn. */
   #diskBytesBefore: number | undefined
@@ -29,18 +29,6 @@ export class SharedLimits {
   constructor({ ringBytes }: Pick<ReplicaOptions, 'ringBytes'>, objectBudget?: ObjectBudget) {
     this.records = new TableMemory(objectBudget)
     this.recentDeltas = new RecentDeltas(ringBytes)
-  }
-
-  add(copy: LimitedCopy): void {
-    this.#copies.add(copy)
-  }
-
-  delete(copy: LimitedCopy): void {
-    this.#copies.delete(copy)
-  }
-
-  has(copy: LimitedCopy): boolean {
-    return this.#copies.has(copy)
   }
 
   /** Counts a passivated record that background work wants to read. False if that must wait for the next turn. */
@@ -60,14 +48,14 @@ export class SharedLimits {
 
   get fetching(): number {
     let sum = 0
-    for (const { fetches } of this.#copies) sum += fetches.size
+    for (const { fetches } of this.copies) sum += fetches.size
     return sum
   }
 
   /** The names of all members that get a state transfer. One that joins gets many copies at the same time. */
   get receivers(): ReadonlySet<string> {
     const names = new Set<string>()
-    for (const { receivers } of this.#copies) for (const { name } of receivers.values()) names.add(name)
+    for (const { receivers } of this.copies) for (const { name } of receivers.values()) names.add(name)
     return names
   }
 
@@ -76,7 +64,7 @@ export class SharedLimits {
     for (;;) {
       let sum = 0
       let fullest: LimitedCopy | undefined
-      for (const copy of this.#copies) {
+      for (const copy of this.copies) {
         sum += copy.remembered
         if (copy.remembered > (fullest?.remembered ?? 0)) fullest = copy
       }

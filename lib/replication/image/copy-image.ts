@@ -139,7 +139,7 @@ export class CopyImage {
     const { records, limits, idleClock, expired, buckets } = this.#copy
     const blocks = new LoadedBlocks(limits.records.arena)
     const now = idleClock.now()
-    for (let row = 0; row < records.rows; row++) {
+    for (let row = 0; row < records.index.end; row++) {
       const slot = records.slotAt(row)
       if (slot === undefined) continue
       checkImage(blocks.adopt(slot, shiftMs, now))
@@ -154,7 +154,7 @@ export class CopyImage {
     const { records, env } = this.#copy
     const step = Math.max(1, Math.floor(records.size / SAMPLE))
     const keys: (RecordKey | undefined)[] = []
-    for (let row = env.random.uint32() % step; row < records.rows; row += step) keys.push(records.keyAt(row))
+    for (let row = env.random.uint32() % step; row < records.index.end; row += step) keys.push(records.index.key(row))
     return keys.filter(key => key !== undefined)
   }
 }

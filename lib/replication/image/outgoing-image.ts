@@ -80,7 +80,7 @@ export class OutgoingImage {
     if (obstacle !== undefined) return obstacle
     if (records.size === 0) return 'empty'
     if (remembered > REMEMBERED_MAX) return 'size'
-    if (records.rows > 4 * records.size + FREE_ROWS_MAX) return 'sparse'
+    if (records.index.end > 4 * records.size + FREE_ROWS_MAX) return 'sparse'
     if (++this.#steps > STEPS_MAX) return 'writes'
     if (this.#memory.byteLength === 0) {
       const { bytes } = this.#image.save()

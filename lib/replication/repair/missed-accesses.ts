@@ -116,15 +116,15 @@ export class MissedAccesses {
     if (search.isPaused === true) return
     const { records } = this.#copy
     const keys: RecordKey[] = []
-    for (; search.row < records.rows && keys.length < RECORDS_MAX; search.row++) {
+    for (; search.row < records.index.end && keys.length < RECORDS_MAX; search.row++) {
       if ((records.usedAtMs(search.row, false) ?? -Infinity) <= search.sinceMs) continue
-      const key = records.keyAt(search.row)!
+      const key = records.index.key(search.row)!
       if (records.isPassivated(key) && this.#pauseIfNeeded(id, search)) break
       keys.push(key)
     }
     const entries = keys.flatMap(key => this.#entryOf(key))
     search.hasFound ||= entries.length > 0
-    if (search.row >= records.rows) this.#searches.delete(id)
+    if (search.row >= records.index.end) this.#searches.delete(id)
     this.#touches.send([id], entries)
     this.#release(id)
   }
@@ -136,7 +136,7 @@ export class MissedAccesses {
     search.isPaused = true
     env.soon(() => {
       search.isPaused = false
-      if (this.#searches.get(id) === search && limits.has(this.#copy)) this.#continue(id, search)
+      if (this.#searches.get(id) === search && limits.copies.has(this.#copy)) this.#continue(id, search)
     })
     return true
   }

@@ -33,9 +33,6 @@ export function checkClientWeight(weight: unknown): void {
   accepted(RULES.weight, weight, 'weight')
 }
 
-/** The defaults of these options. */
-export const REBALANCE_DEFAULTS: Required<RebalanceOptions> = resolveRebalance({})
-
 /** Checks the options and fills in the defaults. Throws an InvalidOptionError. */
 export function resolveRebalance(given: RebalanceOptions): Required<RebalanceOptions> {
   return resolve(RULES, given, 'rebalance.')

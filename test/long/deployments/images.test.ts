@@ -34,11 +34,11 @@ function optionsOf(name: string): ClusterOptions {
 
 /** All that an application can ask a member, and the memory that counts towards its limit. */
 function stateOf({ sessions, users, replication: { replica } }: Cluster, site: ImageSite): object {
-  while (replica.packOne());
+  while (replica.copy.records.packOne());
   return {
     records: canonicalRecords(replica),
     digest: replica.digest(),
-    buckets: hash('sha256', JSON.stringify(replica.bucketHashes())),
+    buckets: hash('sha256', JSON.stringify(replica.copy.buckets.hashes)),
     bytes: replica.memory.bytes,
     size: sessions.size,
     sessions: [...site.ids].map(id => [id, sessions.find(id)?.key, sessions.find(id)?.principal]),
@@ -146,7 +146,7 @@ test('an image fills every table that records fill', async t => {
   const [image, records] = (await site.sim.started('image', 'records')) as [Cluster, Cluster]
   await calm(site, [donor, image, records])
   const [loaded, copied] = [image, records].map(member => {
-    while (member.replication.replica.packOne());
+    while (member.replication.replica.copy.records.packOne());
     return collectionSizes(member, /^(Sim|Channel|AnonymousSessions)/)
   }) as [Map<string, number>, Map<string, number>]
   t.true([...copied.values()].filter(size => size > 10).length > 20, 'the search finds private tables')

@@ -6,7 +6,7 @@ import { type Checker, Violation, type World } from '../world.js'
 
 /** Whether a live member has ever met the process that wrote under an origin. Otherwise it may still run, for all they know. */
 function isMet(origin: MemberId, { nodes, live }: World): boolean {
-  const writers = nodes.filter(({ id, replica }) => id === origin || replica.origin === origin)
+  const writers = nodes.filter(({ id, replica }) => id === origin || replica.copy.origin === origin)
   return writers.some(({ id }) => live.some(node => node.id === id || node.lostAtMs(id) !== undefined))
 }
 

@@ -131,8 +131,8 @@ function isUpheld(key: RecordKey, world: World): boolean {
 
 /** Whether two copies have the same hash in each bucket. */
 export function haveSameHashes(one: Replica, other: Replica): boolean {
-  const theirs = other.bucketHashes()
-  return one.bucketHashes().every((hash, bucket) => sameHash(hash, theirs[bucket]!))
+  const theirs = other.copy.buckets.hashes
+  return one.copy.buckets.hashes.every((hash, bucket) => sameHash(hash, theirs[bucket]!))
 }
 
 /** The records that differ; undefined where only the other side has one. */

@@ -94,10 +94,10 @@ function watched(storage: SessionStorage, restored: (copy: PersistedCopy) => voi
 function* differences(copy: PersistedCopy, database: ReadonlyMap<string, Buffer>): Iterable<string> {
   const stored = [...database].filter(([key, entry]) => key.startsWith(RECORDS) && isRecordEntry(entry))
   for (const key of copy.keys())
-    if (copy.has(key) && !stored.some(([each]) => each === RECORDS + key)) yield 'has a record that has ended'
+    if (copy.records.has(key) && !stored.some(([each]) => each === RECORDS + key)) yield 'has a record that has ended'
   for (const [inFile, entry] of stored) {
     const key = inFile.slice(RECORDS.length)
-    const own = copy.has(key) ? Buffer.from(copy.entry(key)!) : undefined
+    const own = copy.records.has(key) ? Buffer.from(copy.entry(key)!) : undefined
     if (own === undefined) yield 'lacks a record'
     else if (own.compare(entry, 0, 8, 0, 8) !== 0) yield 'has a record in another state'
     else {

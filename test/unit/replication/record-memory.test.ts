@@ -11,7 +11,7 @@ test('the estimate of memory follows writes, packing, state transfer, passivatio
   network.run(1_000)
   for (const { memory } of [first, second]) t.true(memory.bytes > 1_000_000 && memory.bytes < 1_100_000)
   t.true(first.memory.objectBytes < 120_000)
-  for (const key of keys) second.kept.rest(key)
+  for (const key of keys) second.kept.records.passivate(key)
   t.true(second.memory.bytes < 30_000)
   for (const key of keys) first.forget(key)
   t.is(first.memory.bytes, 0)

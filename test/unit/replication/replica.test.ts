@@ -23,7 +23,7 @@ test('a lone member is ready after the join time-out, and a second one as soon a
   t.true(b.ready)
   t.is(b.size, 500)
   t.deepEqual(canonicalRecords(b), canonicalRecords(a))
-  t.deepEqual(b.bucketHashes(), a.bucketHashes())
+  t.deepEqual(b.copy.buckets.hashes, a.copy.buckets.hashes)
   t.true(keys.every(key => b.has(key)))
 })
 

@@ -58,7 +58,7 @@ export class Housekeeping {
 
   /** Call with records that have just come from the file, while others are still to come. */
   restored(copy: PersistedCopy, keys: readonly string[]): void {
-    if (this.#isCrowded([copy, ...this.#copies()])) for (const key of keys) copy.rest(key)
+    if (this.#isCrowded([copy, ...this.#copies()])) for (const key of keys) copy.records.passivate(key)
   }
 
   #copies(): PersistedCopy[] {
@@ -80,11 +80,11 @@ export class Housekeeping {
   /** The idle time above which about this part of the sessions in memory is. */
   #idleAbove(part: number): number {
     const copies = this.#copies()
-    const rows = copies.reduce((sum, copy) => sum + copy.rows, 0)
+    const rows = copies.reduce((sum, copy) => sum + copy.records.index.end, 0)
     const step = Math.max(1, Math.floor(rows / SAMPLED_ROWS))
     const times: number[] = []
     for (const copy of copies) {
-      for (let row = 0; row < copy.rows; row += step) {
+      for (let row = 0; row < copy.records.index.end; row += step) {
         const idleMs = copy.idleMs(row, true)
         if (idleMs !== undefined) times.push(idleMs)
       }
@@ -102,7 +102,7 @@ export class Housekeeping {
       const [scope] = this.#round
       if (scope === undefined) return
       const { copy } = scope
-      if (copy === undefined || this.#row >= copy.rows) {
+      if (copy === undefined || this.#row >= copy.records.index.end) {
         this.#round.shift()
         this.#row = 0
         continue
@@ -110,9 +110,9 @@ export class Housekeeping {
       const row = this.#row++
       const idleMs = copy.idleMs(row, ends === Number.POSITIVE_INFINITY)
       if (idleMs === undefined || idleMs < Math.min(this.#passivateAfterMs, ends)) continue
-      const key = copy.keyAt(row) ?? ''
+      const key = copy.records.index.key(row) ?? ''
       if (idleMs >= ends) copy.expireUnlimited(key, () => isSession(copy, key))
-      if (idleMs >= this.#passivateAfterMs && scope.has(key) && copy.rest(key) > 0) passivated++
+      if (idleMs >= this.#passivateAfterMs && scope.has(key) && copy.records.passivate(key) > 0) passivated++
     }
   }
 }

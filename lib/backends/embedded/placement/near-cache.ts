@@ -160,7 +160,7 @@ export class NearCache {
     if (replica.size > 0) return
     this.#replicas.delete(partition)
     replica.close()
-    replica.clear()
+    replica.copy.clear()
   }
 
   #create(partition: number): Replica {

@@ -105,7 +105,7 @@ export class PartitionCopy {
 
   /** Whether no record is left, nor the memory of one that has ended. */
   get isEmpty(): boolean {
-    return this.replica.isEmpty
+    return this.replica.copy.isEmpty
   }
 
   /** Whether it may serve requests and take writes. */
@@ -140,6 +140,6 @@ export class PartitionCopy {
   close(): void {
     this.stop()
     this.#persistence?.drop()
-    this.replica.clear()
+    this.replica.copy.clear()
   }
 }

@@ -78,7 +78,7 @@ test('at most four dials are out, and none twice', t => {
   const { table: it, take } = table()
   for (let n = 1; n <= 9; n++) for (let again = 1; again <= 3; again++) it.heard(beat(member(n), again), 'datagram', 0)
   t.is(take().length, 4)
-  t.is(it.dialling, 4)
+  t.is(it.dials.active, 4)
   it.dialled(member(1), { kind: 'failed' }, 1)
   t.deepEqual(take(), [{ kind: 'dial', endpoint: member(5) }])
 })
@@ -171,7 +171,7 @@ test('silence is verified; without an answer the member is suspect, then dead, t
   it.tick(5_500)
   t.deepEqual(take(), [{ kind: 'disappeared', member: a, reason: 'dead' }])
   t.is(it.standing(a.id), 'absent')
-  t.deepEqual(it.absent, [a])
+  t.deepEqual(it.remembered.absent, [a])
 })
 
 test('an answer, or any sign of life, clears a suspicion', t => {
@@ -511,7 +511,7 @@ test('property: no event sequence resurrects a final life, exceeds a bound, or m
           else if (final.has(member(n).id) && standing !== 'unknown') throw new Error(`final, now ${standing}`)
         }
         if (it.members.length !== live.size || it.members.length > 4) throw new Error('members out of bounds')
-        if (it.rememberedCount > 64 || it.dialling > 2) throw new Error('out of bounds')
+        if (it.remembered.size > 64 || it.dials.active > 2) throw new Error('out of bounds')
       }
     }),
     { numRuns: 400 },
@@ -527,7 +527,7 @@ test('when too many lives are remembered, absent ones are forgotten first', t =>
     it.connectionEnded(member(n).id, n)
     it.verified(member(n).id, n - 1, 'refused', n)
   }
-  t.is(it.rememberedCount, 3)
+  t.is(it.remembered.size, 3)
   t.is(it.standing(member(1).id), 'left')
   t.is(it.standing(member(2).id), 'unknown')
   t.is(it.standing(member(6).id), 'absent')

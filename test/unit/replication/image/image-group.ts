@@ -100,7 +100,7 @@ export function contentOf({ replica, index }: Indexed): object {
     ready: replica.ready,
     records: canonicalRecords(replica),
     digest: replica.digest(),
-    hashes: JSON.stringify(replica.bucketHashes()),
+    hashes: JSON.stringify(replica.copy.buckets.hashes),
     index: [...index.texts()].sort().map(text => [text, index.count(text), index.keys(text).sort()]),
     divergences: replica.stats().divergences,
   }

@@ -48,7 +48,7 @@ test('writes and removals during the copy wait for the image, and are not reques
   for (const key of group.keys.slice(20)) write(group.donor, key, 'renamed')
   for (let count = 0; count < 20; count++) group.create('late')
   group.network.run(300)
-  t.true(member.replica.isEmpty)
+  t.true(member.replica.copy.isEmpty)
   resume()
   t.deepEqual(member.ways, ['image'])
   t.deepEqual(contentOf(member), contentOf(group.donor))
@@ -256,7 +256,7 @@ const OBSTRUCTED: { readonly [obstacle in keyof typeof OBSTACLES]?: ((group: Ima
       skewsMs.set(group.donor.replica.id, 3_600_000)
       write(group.donor, group.keys[0]!, 'from the future')
       const member = group.add()
-      if (!member.replica.isEmpty) throw new Error('The member has taken stamps that are far ahead')
+      if (!member.replica.copy.isEmpty) throw new Error('The member has taken stamps that are far ahead')
       skewsMs.set(member.replica.id, 3_600_000)
       return member
     },

@@ -24,7 +24,7 @@ function apart(): Apart {
   const keys = Array.from({ length: RECORDS }, () => donor.create(new Map()).key)
   network.filter = message => message.kind !== 'reconcileRequest' || message.buckets[0]! % 3 === 0
   const newcomer = network.add(OPTIONS)
-  const key = keys.find(key => newcomer.has(key) && !newcomer.seen(donor.origin, creationDot(key).seq))!
+  const key = keys.find(key => newcomer.has(key) && !newcomer.seen(donor.copy.origin, creationDot(key).seq))!
   donor.write(key, new Map([[MAX_INACTIVE, Buffer.from('2')]]))
   network.flush()
   network.cutOff(newcomer)
@@ -46,7 +46,7 @@ test('an expired record is kept until its creation is seen, so that it does not 
   }
   t.true(donor.has(key) && newcomer.has(key))
   t.deepEqual(newcomer.digest(), donor.digest())
-  t.deepEqual(newcomer.bucketHashes(), donor.bucketHashes())
+  t.deepEqual(newcomer.copy.buckets.hashes, donor.copy.buckets.hashes)
   t.deepEqual([donor.stats().divergences, newcomer.stats().divergences], [0, 0])
 })
 

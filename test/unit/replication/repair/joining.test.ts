@@ -129,7 +129,7 @@ test('a large state transfer leaves room in the seen-set for writes that arrive 
   network.filter = () => true
   network.run(1_200)
   t.deepEqual(newcomer.digest(), holder.digest())
-  t.deepEqual(newcomer.bucketHashes(), holder.bucketHashes())
+  t.deepEqual(newcomer.copy.buckets.hashes, holder.copy.buckets.hashes)
   t.is(newcomer.stats().reconciles, 1)
 })
 

@@ -46,7 +46,7 @@ class Kept {
   }
 
   isPassivated(key: string): boolean {
-    return this.lone.replica.kept.rests(key)
+    return this.lone.replica.kept.records.isPassivated(key)
   }
 }
 
@@ -83,7 +83,7 @@ test('above the limit for memory, the sessions leave first that were not used fo
   kept.pass(5_000)
   const resting = keys.filter(key => kept.isPassivated(key))
   t.deepEqual(resting, keys.slice(0, resting.length))
-  t.true(kept.lone.replica.kept.memoryBytes <= 60_000)
+  t.true(kept.lone.replica.kept.records.memoryBytes <= 60_000)
   t.true(resting.length < 8)
 })
 
@@ -93,7 +93,7 @@ test('the limit for memory also holds while many sessions are created', t => {
   for (let second = 0; second < 30; second++) {
     for (let i = 0; i < 400; i++) kept.create(1_000)
     kept.pass(1_000)
-    most = Math.max(most, kept.lone.replica.kept.memoryBytes)
+    most = Math.max(most, kept.lone.replica.kept.records.memoryBytes)
   }
   t.true(most < 4_000_000, `${most} bytes of 12,000 sessions are in memory`)
 })
@@ -119,7 +119,7 @@ test('a session whose values cannot be read any more is taken from another membe
   const flags = new Uint8Array(21)
   flags[0] = 1
   replica.advertised(flags, '2'.padStart(32, '0'))
-  replica.kept.rest(key)
+  replica.kept.records.passivate(key)
   replica.kept.recover(key)
   t.deepEqual(sent.at(-1), { kind: 'fetch', key })
   t.is(replica.attribute(key, 'x'), undefined)
