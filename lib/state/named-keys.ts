@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer'
+import { createHash } from 'node:crypto'
 import { ProtocolError } from '../base/errors.js'
 import { decodeValue } from '../channel/wire/value-codec.js'
 import { Counters } from './counters.js'
@@ -8,9 +9,10 @@ import type { KeyNames } from './entries/key-names.js'
 import { presenceKeyIn } from './entries/member-entries.js'
 import { Presence } from './presence.js'
 import type { ReplicatedMap } from './replicated-map.js'
-import { shortened } from './store-counters.js'
 
 const REMOVAL = { ack: 'applied', copies: 'all', timeoutMs: 1_000 } as const
+/** A limiter's longer key is replaced by its hash, because clients often choose it. */
+const KEY_LENGTH_MAX = 128
 
 /** The kinds of shared state that have keys. */
 export type KeyKind = 'map' | 'counters' | 'presence'
@@ -149,4 +151,10 @@ function unescaped(_name: string, value: unknown): unknown {
   if (typeof value !== 'string' || !value.startsWith(':')) return value
   if (value.startsWith(':base64:')) return Buffer.from(value.slice(':base64:'.length), 'base64')
   return value.startsWith(':bigint:') ? BigInt(value.slice(':bigint:'.length)) : value.slice(1)
+}
+
+/** The key under which a limiter's key is counted. A key generator in JavaScript can also return a number, or nothing. */
+export function shortened(key: unknown): string {
+  const text = String(key)
+  return text.length > KEY_LENGTH_MAX ? createHash('sha256').update(text).digest('base64') : text
 }

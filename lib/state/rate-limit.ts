@@ -4,7 +4,8 @@ import { accepted, checkNames } from '../base/options.js'
 import type { Count, CountOptions } from './counters.js'
 import { OF_LIMITER } from './counting/exact-hits.js'
 import { WINDOW } from './counting/windows.js'
-import { type LimiterStoreOptions, STORE_OPTIONS, StoreCounters, shortened } from './store-counters.js'
+import { shortened } from './named-keys.js'
+import { type LimiterStoreOptions, STORE_OPTIONS, StoreCounters } from './store-counters.js'
 
 const DEFAULT_NAME = 'rl:'
 const KEY_PREFIX = /^\d+\/[^:]+:/

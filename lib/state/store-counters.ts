@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto'
 import type { Lazy } from '../base/collections/lazy.js'
 import { EagerStart } from '../base/eager-start.js'
 import { InvalidOptionError } from '../base/errors.js'
@@ -6,10 +5,8 @@ import type { RequestQueue } from '../base/load/request-queue.js'
 import { accepted, flag, resolve } from '../base/options.js'
 import type { Counters, CountersOptions } from './counters.js'
 import type { WindowState, WindowStep } from './counting/windows.js'
+import { shortened } from './named-keys.js'
 import { COUNTERS_RULES, NAME_RULE, WINDOW_KIND } from './option-rules.js'
-
-/** A longer key is replaced by its hash, because clients often choose it. */
-const KEY_LENGTH_MAX = 128
 
 /** The part of a cluster that the stores for rate limits use. */
 export interface CountersHost {
@@ -86,10 +83,4 @@ export class StoreCounters {
   hold<T>(by: number, result: T | Promise<T>): T | Promise<T> {
     return by > 0 && this.#queue !== undefined ? this.#queue.hold('limiter', result) : result
   }
-}
-
-/** A key generator in JavaScript can also return a number, or nothing. */
-export function shortened(key: unknown): string {
-  const text = String(key)
-  return text.length > KEY_LENGTH_MAX ? createHash('sha256').update(text).digest('base64') : text
 }
