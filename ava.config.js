@@ -25,7 +25,7 @@ const SUITES = {
     workers: {
       simulation: [1, 'simulation/'],
       members: [6, 'integration/'],
-      replication: [1, 'unit/replication/', 'unit/sessions/', 'unit/state/', 'unit/backends/embedded/'],
+      replication: [1, 'unit/replication/', 'unit/sessions/', 'unit/state/', 'unit/storage/'],
       adapters: [4, 'conformance/'],
       encryption: [8, 'integration/encryption', 'integration/finding', 'integration/false-member', 'integration/stall'],
       stores: [
@@ -34,7 +34,8 @@ const SUITES = {
         'conformance/store-',
         'conformance/moved-',
         'conformance/passport',
-        'unit/web/',
+        'unit/http/',
+        'unit/integrations/ajp/',
       ],
       unit: [1, 'unit/', 'unit/base/runtime/', 'unit/channel/wire/', 'tidy', 'integration/cost'],
       placed: [

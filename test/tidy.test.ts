@@ -23,7 +23,6 @@ const FOLDERS = [
   'replication/image',
   'replication/repair',
   'replication',
-  'state/deploy',
   'state/election',
   'state/table',
   'state/sync',
@@ -33,27 +32,21 @@ const FOLDERS = [
   'sessions/contract',
   'sessions/session',
   'sessions/users',
-  'web/balance',
-  'web/ajp',
-  'web/socket-io',
-  'web/http/service',
-  'web/http/cookies',
-  'web/http/requests',
-  'web/http/adapters',
-  'web/http/stores',
-  'web/http',
-  'backends/embedded/placement',
-  'backends/embedded/disk',
-  'backends/embedded',
-  'backends/external',
-  'backends/postgres',
-  'backends/redis',
-  'backends/tomcat',
+  'http/balance',
+  'http/service',
+  'http/cookies',
+  'http/requests',
+  'http/adapters',
+  'http/stores',
+  'http',
+  'storage/placement',
+  'storage/disk',
+  'storage',
   'admin',
   'cluster',
 ]
-/** They use the package as its users do, so they come after `lib/index.ts`. */
-const LAST_FOLDERS = ['testing', 'cli']
+/** These come after `lib/index.ts`, which ends the core. */
+const LAST_FOLDERS = ['testing', 'integrations/database', 'integrations', 'cli']
 /** The only file that writes to the terminal. */
 const TERMINAL = 'lib/cli/terminal.ts'
 /** The folders of the channel may import the types of these files. */
@@ -94,13 +87,25 @@ test('a folder imports only from the folders before it', t => {
   t.deepEqual(wrong, [])
 })
 
+test('only the command line imports an integration, and they share only the code for databases', t => {
+  const integrationOf = (path = ''): string | undefined => /^lib\/integrations\/([^/]+)/.exec(path)?.[1]
+  const importers = lib.flatMap(({ path, code }) =>
+    imports(code).flatMap(({ specifier }) => {
+      const target = integrationOf(resolveFrom(path, specifier))
+      const own = integrationOf(path)
+      return target === undefined || target === own ? [] : own === undefined ? path.split('/')[1] : `${own} > ${target}`
+    }),
+  )
+  t.deepEqual([...new Set(importers)].toSorted(), ['cli', 'postgres > database', 'redis > database'])
+})
+
 test('the administration knows a backend only by its contract', t => {
   const wrong = lib
     .filter(({ path }) => path.startsWith('lib/admin/'))
     .flatMap(({ path, code }) =>
       imports(code).map(({ specifier }) => `${path} imports ${resolveFrom(path, specifier)}`),
     )
-    .filter(line => line.includes('imports lib/backends/'))
+    .filter(line => line.includes('imports lib/storage/'))
   t.deepEqual(wrong, [])
 })
 
@@ -150,11 +155,11 @@ test('only one file emits process warnings', t => {
 })
 
 test('no function is written where it is assigned to a request or a response', t => {
-  // lib/web/README.md says why. A store sets its own properties only once.
+  // lib/http/README.md says why. A store sets its own properties only once.
   const assigned = /^ *(?!this\.)\w+(\.\w+|\[\w+\])+ (\?\?)?= (async )?(function\b|(\w+|\(.*\)(: .+)?) =>)/m
   t.regex('  res.end = (...args) => {', assigned)
   t.deepEqual(
-    lib.filter(({ path, code }) => path.startsWith('lib/web/http/') && assigned.test(code)).map(({ path }) => path),
+    lib.filter(({ path, code }) => path.startsWith('lib/http/') && assigned.test(code)).map(({ path }) => path),
     [],
   )
 })
@@ -283,7 +288,7 @@ function withoutComments(text: string): string {
 function rankOf(path: string): number {
   const folder = path.split('/').slice(1, -1).join('/')
   const isIn = (outer: string): boolean => folder === outer || folder.startsWith(`${outer}/`)
-  if (LAST_FOLDERS.some(isIn)) return FOLDERS.length + 1
+  if (LAST_FOLDERS.some(isIn)) return FOLDERS.length + 1 + LAST_FOLDERS.findIndex(isIn)
   // The innermost folder: replication/model stands before replication.
   const rank = FOLDERS.findIndex(isIn)
   return rank >= 0 ? rank : FOLDERS.length

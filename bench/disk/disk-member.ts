@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
+import { diskStorage } from '../../lib/storage/disk/index.js'
 import { LoopWatch, type LoopWatched } from '../harness/loop-watch.js'
 import { type LoopbackGroup, loopbackOptions } from '../harness/loopback.js'
 import { attributesOf, createSessions, type SessionShape } from '../harness/sessions.js'

@@ -7,7 +7,7 @@ import { createClient } from 'redis'
 import { Server } from 'socket.io'
 import { io as connect } from 'socket.io-client'
 import { type Cluster, createCluster } from '../../lib/index.js'
-import { createAdapter } from '../../lib/web/socket-io/index.js'
+import { createAdapter } from '../../lib/integrations/socket-io/index.js'
 import { type LoopbackGroup, loopbackOptions } from '../harness/loopback.js'
 import { serve } from '../harness/worker.js'
 

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
 import { type Cluster, createCluster } from '../../lib/index.js'
-import { type Deployer, startDeployer } from '../../lib/state/deploy/index.js'
+import { type Deployer, startDeployer } from '../../lib/integrations/deploy/index.js'
 import { type LoopbackGroup, loopbackOptions } from '../harness/loopback.js'
 import { serve } from '../harness/worker.js'
 

@@ -2,7 +2,7 @@ import { generateKeyPairSync, randomBytes } from 'node:crypto'
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { signFile } from '../../lib/state/deploy/index.js'
+import { signFile } from '../../lib/integrations/deploy/index.js'
 import {
   type Bench,
   type BenchOptions,

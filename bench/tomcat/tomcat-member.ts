@@ -1,5 +1,5 @@
-import { fromServerXml, tomcatHome } from '../../lib/backends/tomcat/index.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
+import { fromServerXml, tomcatHome } from '../../lib/integrations/tomcat/index.js'
 import { loopbackGroup, loopbackOptions } from '../harness/loopback.js'
 import { serve } from '../harness/worker.js'
 

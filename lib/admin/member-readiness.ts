@@ -1,4 +1,4 @@
-import { whyNotReady } from '../web/http/service/readiness.js'
+import { whyNotReady } from '../http/service/readiness.js'
 import type { MemberStatus } from './requests.js'
 
 /** Whether the readiness check of the member with this status passes. */

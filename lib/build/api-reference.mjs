@@ -45,7 +45,7 @@ const SUBJECTS = {
   'tribeline-sessions': { title: 'Sessions and their manager', files: /^lib\/sessions\/session\// },
   'tribeline-replication': {
     title: 'Replication, placement and backends',
-    files: /^lib\/(replication|backends|sessions|web\/balance)\//,
+    files: /^lib\/(replication|storage|sessions|http\/balance)\//,
   },
   'tribeline-cluster': { title: 'Cluster, options and lifecycle', files: /^lib\// },
 }

@@ -1,6 +1,6 @@
 import { countOf } from '../admin/figures.js'
 import type { ClusterReport } from '../admin/index.js'
-import type { MigrationStatus } from '../web/http/stores/migrate/migrations.js'
+import type { MigrationStatus } from '../http/stores/migrate/migrations.js'
 import { printable } from './terminal.js'
 
 /** What `status` says of the members with the option `migrate`. */

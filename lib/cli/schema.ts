@@ -1,4 +1,4 @@
-import { postgresSchema } from '../backends/postgres/schema.js'
+import { postgresSchema } from '../integrations/postgres/schema.js'
 import { explained } from './cluster-flags.js'
 import { type Call, type Command, ExitCode, type Values } from './command.js'
 

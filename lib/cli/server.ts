@@ -11,7 +11,7 @@ import type { ClusterOptions } from '../cluster/cluster-options.js'
 import { createSessionServer } from '../cluster/create.js'
 import type { DrainReport } from '../cluster/drain.js'
 import type { SessionsOptions } from '../cluster/sessions-options.js'
-import { readyHandler } from '../web/http/service/readiness.js'
+import { readyHandler } from '../http/service/readiness.js'
 import { wholeNumberOf } from './arguments.js'
 import { clusterOptionsOf, explained, GROUP_FLAGS, RECEIVER_FLAGS } from './cluster-flags.js'
 import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
@@ -190,7 +190,7 @@ async function storageOf({ disk, memory }: Values<typeof DISK_FLAGS>): Promise<P
   if (memory !== undefined && disk === undefined) throw new UsageError('--memory needs --disk')
   if (disk === undefined) return {}
   const megabytes = memory === undefined ? 0 : wholeNumberOf('memory', memory, 1, 1_000_000)
-  const { diskStorage } = await import('../backends/embedded/disk/index.js').catch(() => {
+  const { diskStorage } = await import('../storage/disk/index.js').catch(() => {
     throw new UsageError('--disk needs the package classic-level: npm install classic-level')
   })
   return { storage: diskStorage({ path: disk, memoryMaxBytes: megabytes * 1_000_000 }) }

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { InvalidOptionError, TribelineError } from '../base/errors.js'
-import { signFile } from '../state/deploy/sign-file.js'
+import { signFile } from '../integrations/deploy/sign-file.js'
 import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
 import { printable } from './terminal.js'
 

@@ -25,10 +25,10 @@ import { isWildcard, parseAddress } from '../channel/membership/address-text.js'
 import { RING_ABOVE } from '../channel/membership/ring.js'
 import { WORKER } from '../channel/membership/worker-name.js'
 import { resolveSecurity, type SecurityOptions } from '../channel/security/security-options.js'
+import { type RebalanceOptions, resolveRebalance } from '../http/balance/options.js'
 import { type ReplicaOptionsInput, resolveReplicaOptions } from '../replication/model/options.js'
 import { JSON_CODEC, type SessionCodec } from '../sessions/session/session-codec.js'
 import { type LoginPolicy, resolveLoginPolicy, type UsersOptions } from '../sessions/users/login-policy.js'
-import { type RebalanceOptions, resolveRebalance } from '../web/balance/options.js'
 import { type PersistOptions, resolvePersist } from './persist-options.js'
 import {
   type ResolvedSessionsOptions,

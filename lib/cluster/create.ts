@@ -112,7 +112,7 @@ async function withFolder(
 ): Promise<ResolvedClusterOptions> {
   warnOfFolder(path)
   try {
-    const { persistStorage } = await import('../backends/embedded/disk/persist-storage.js')
+    const { persistStorage } = await import('../storage/disk/persist-storage.js')
     return { ...options, storage: await persistStorage({ ...options.persistLimits, path }, options.channel, runtime) }
   } catch (error) {
     options.log?.end()

@@ -2,7 +2,7 @@ import { InvalidOptionError } from '../base/errors.js'
 import { processWide } from '../base/library-copies.js'
 import { checkNames } from '../base/options.js'
 import { HoldingClock, steadyMs } from '../base/runtime/node-clock.js'
-import type { ClusterState } from '../web/http/service/readiness.js'
+import type { ClusterState } from '../http/service/readiness.js'
 import { finishInTime, warnOfUnfinished } from './before-leave.js'
 import {
   BEFORE_LEAVE_MAX_MS,

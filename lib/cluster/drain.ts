@@ -4,8 +4,8 @@ import { isInWatchMode } from '../base/runtime/node-development.js'
 import type { Clock, Supervisor } from '../base/runtime/runtime.js'
 import { pollUntil, TimeLimit } from '../base/runtime/time-limit.js'
 import type { Member } from '../channel/membership/member.js'
+import { type EndableServer, ServerEnd } from '../http/service/server-end.js'
 import type { HandOverReport } from '../replication/repair/hand-over.js'
-import { type EndableServer, ServerEnd } from '../web/http/service/server-end.js'
 import { timeToKillMs } from './hand-over.js'
 
 /** Options of `Cluster.drain`. Times are in milliseconds. */

@@ -1,5 +1,3 @@
-import { resolveLimitOptions } from '../backends/embedded/limit/limit-options.js'
-import { resolvePlacement } from '../backends/embedded/placement/placement-options.js'
 import { InvalidOptionError } from '../base/errors.js'
 import { accepted, oneOf } from '../base/options.js'
 import { noNetwork } from '../base/runtime/no-network.js'
@@ -10,6 +8,8 @@ import type { Runtime } from '../base/runtime/runtime.js'
 import { warn } from '../base/warnings.js'
 import type { MembershipOptions } from '../channel/channel-options.js'
 import { parseAddress } from '../channel/membership/address-text.js'
+import { resolveLimitOptions } from '../storage/limit/limit-options.js'
+import { resolvePlacement } from '../storage/placement/placement-options.js'
 import type { ClusterOptions, ResolvedClusterOptions } from './cluster-options.js'
 
 /** What a process is to its group. */

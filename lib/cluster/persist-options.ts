@@ -1,6 +1,6 @@
-import { DISK_RULES, type DiskStorageOptions } from '../backends/embedded/disk/disk-rules.js'
 import { InvalidOptionError } from '../base/errors.js'
 import { type RulesOf, resolve, text } from '../base/options.js'
+import { DISK_RULES, type DiskStorageOptions } from '../storage/disk/disk-rules.js'
 import type { SessionsOptions } from './sessions-options.js'
 
 /** The option `persist` as an object. The intervals and limits are those of `diskStorage`. Give all processes of a host the same ones. */

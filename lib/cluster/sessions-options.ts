@@ -1,11 +1,3 @@
-import { LIMIT_NAMES, resolveLimitOptions, type SessionLimitOptions } from '../backends/embedded/limit/limit-options.js'
-import {
-  BACKUP_COPIES_MAX,
-  PLACEMENT_NAMES,
-  resolvePlacement,
-  type SessionPlacement,
-  type SessionPlacementOptions,
-} from '../backends/embedded/placement/placement-options.js'
 import { InvalidOptionError } from '../base/errors.js'
 import { accepted, checkNames, isBlock, type RulesOf, resolve, wholeNumber } from '../base/options.js'
 import type { OutboxOptions } from '../replication/outbox.js'
@@ -16,6 +8,14 @@ import {
   MANAGER_NAMES,
   resolveDeltaManagerOptions,
 } from '../sessions/session/delta-manager-options.js'
+import { LIMIT_NAMES, resolveLimitOptions, type SessionLimitOptions } from '../storage/limit/limit-options.js'
+import {
+  BACKUP_COPIES_MAX,
+  PLACEMENT_NAMES,
+  resolvePlacement,
+  type SessionPlacement,
+  type SessionPlacementOptions,
+} from '../storage/placement/placement-options.js'
 
 /** When the other members get changes. */
 export interface BackupTimeOptions {

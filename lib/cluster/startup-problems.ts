@@ -1,6 +1,6 @@
 import { ADDRESS_REMEDY } from '../admin/report.js'
+import type { StartupProblem } from '../http/service/readiness.js'
 import type { Obstacle } from '../replication/repair/readiness-rules.js'
-import type { StartupProblem } from '../web/http/service/readiness.js'
 
 const NAMED_MAX = 5
 

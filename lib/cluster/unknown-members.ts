@@ -1,10 +1,10 @@
 import { LRUCache } from 'lru-cache'
 import { UNKNOWN_MEMBERS } from '../admin/report.js'
-import { processOf } from '../backends/embedded/placement/opening-id.js'
 import { upTo } from '../base/collections/up-to.js'
 import type { Clock } from '../base/runtime/runtime.js'
 import type { Channel } from '../channel/channel.js'
 import { readWriteToken } from '../sessions/session/write-token.js'
+import { processOf } from '../storage/placement/opening-id.js'
 import type { ClusterLog } from './cluster-log.js'
 
 const MET_MAX = 4_096

@@ -1,5 +1,5 @@
 import type { PubSubStats } from '../channel/pubsub/pubsub.js'
-import type { DeployStatus } from './deploy/deploy-status.js'
+import type { DeployStatus } from './deploy-status.js'
 import type { EntriesStatus } from './entries/entries.js'
 
 /** What the application shares on one member, besides sessions. */

@@ -2,8 +2,8 @@ import { createServer, type Server, type ServerResponse } from 'node:http'
 import { createRequire } from 'node:module'
 import type Koa from 'koa'
 import { type ClusterSessionOptions, clusterSession } from 'tribeline/http'
-import type { SessionRequest } from '../../lib/web/http/adapters/node.js'
-import type { RouteCookieOptions } from '../../lib/web/http/stores/routed-request.js'
+import type { SessionRequest } from '../../lib/http/adapters/node.js'
+import type { RouteCookieOptions } from '../../lib/http/stores/routed-request.js'
 
 /** A session with a counter in it. */
 interface Counted {

@@ -2,8 +2,8 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { randomBytes, randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
+import type { SessionHttpStats } from '../../lib/http/index.js'
 import type { RebalanceStats } from '../../lib/index.js'
-import type { SessionHttpStats } from '../../lib/web/http/index.js'
 import type { CounterNodeConfig, CounterNodeMessage, CounterNodeOrder } from './counter-node.js'
 
 const PORTS = [20_000, 60_000] as const

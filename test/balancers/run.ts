@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util'
 import { Fleet } from '../../examples/demo/fleet.js'
-import type { CookieRouting } from '../../lib/web/http/index.js'
+import type { CookieRouting } from '../../lib/http/index.js'
 import { apache } from './apache.js'
 import type { Balancer } from './balancer.js'
 import { LIBRARIES, type LibraryName } from './counter-libraries.js'

@@ -1,9 +1,9 @@
 import { createServer } from 'node:http'
 import express, { type Request, type RequestHandler } from 'express'
 import passport from 'passport'
+import dropIn, { sessionOf } from '../../lib/http/express-session.js'
+import { clusterSession, type RequestSession } from '../../lib/http/index.js'
 import type { Cluster } from '../../lib/index.js'
-import dropIn, { sessionOf } from '../../lib/web/http/express-session.js'
-import { clusterSession, type RequestSession } from '../../lib/web/http/index.js'
 import { get, type HttpResponse } from '../simulation/http/memory-http.js'
 import type { Group } from './set-ups.js'
 

@@ -1,9 +1,9 @@
 import type { IncomingMessage } from 'node:http'
 import type { ExecutionContext } from 'ava'
 import { sign } from 'cookie-signature'
-import type { RequestSession } from '../../lib/web/http/index.js'
-import type { SessionHost } from '../../lib/web/http/requests/session-host.js'
-import type { SessionMove, SessionOptions } from '../../lib/web/http/requests/session-options.js'
+import type { RequestSession } from '../../lib/http/index.js'
+import type { SessionHost } from '../../lib/http/requests/session-host.js'
+import type { SessionMove, SessionOptions } from '../../lib/http/requests/session-options.js'
 import { type Answer, BROWSER, httpGet } from '../helpers/http-client.js'
 import { inMemory, type SessionPlace } from './session-places.js'
 

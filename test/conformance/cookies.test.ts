@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import test, { type ExecutionContext } from 'ava'
-import { upgradeSession } from '../../lib/web/http/index.js'
+import { upgradeSession } from '../../lib/http/index.js'
 import { twoManagers } from '../helpers/session-managers.js'
 import { WebBrowser } from '../helpers/web-browser.js'
 import { type AdapterOptions, counting, named, SID, secret, turn, type VisitHandler } from './adapter-suite.js'

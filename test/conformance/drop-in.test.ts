@@ -4,11 +4,11 @@ import test from 'ava'
 import type { Request } from 'express'
 import theirs from 'express-session'
 import sinon from 'sinon'
+import { ExpressGate } from '../../lib/http/drop-in/gate.js'
+import { routeCookie, TribelineStore } from '../../lib/http/express.js'
+import session, { sessionOf, upgradeSession } from '../../lib/http/express-session.js'
+import { clusterSession } from '../../lib/http/index.js'
 import { InvalidOptionError, SessionUnavailableError } from '../../lib/index.js'
-import { ExpressGate } from '../../lib/web/http/drop-in/gate.js'
-import { routeCookie, TribelineStore } from '../../lib/web/http/express.js'
-import session, { sessionOf, upgradeSession } from '../../lib/web/http/express-session.js'
-import { clusterSession } from '../../lib/web/http/index.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
 import { Browser, secret } from './adapter-suite.js'
@@ -46,7 +46,7 @@ function upgradeOf(browser: Browser): Request {
 test('generated requests have the same results as with express-session', t => compareWithExpressSession(t, 1, 10))
 
 test('require returns the function', t => {
-  t.is(createRequire(import.meta.url)('../../lib/web/http/express-session.js'), session)
+  t.is(createRequire(import.meta.url)('../../lib/http/express-session.js'), session)
   t.is(session.sessionOf, sessionOf)
 })
 

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
-import { type RunningUse, startUse } from '../../lib/web/http/requests/use/running-accesses.js'
+import { type RunningUse, startUse } from '../../lib/http/requests/use/running-accesses.js'
 import { oneManager } from '../helpers/session-managers.js'
 import { Browser, secret, type VisitHandler } from './adapter-suite.js'
 import { adapters } from './adapters.js'

@@ -1,10 +1,10 @@
 import { createServer, type Server } from 'node:http'
 import express, { type RequestHandler } from 'express'
 import session from 'express-session'
+import { routeCookie, TribelineStore } from '../../lib/http/express.js'
+import dropIn from '../../lib/http/express-session.js'
+import type { MigrateOptions } from '../../lib/http/stores/migrate/options.js'
 import type { Cluster } from '../../lib/index.js'
-import { routeCookie, TribelineStore } from '../../lib/web/http/express.js'
-import dropIn from '../../lib/web/http/express-session.js'
-import type { MigrateOptions } from '../../lib/web/http/stores/migrate/options.js'
 
 /** The two ways to use the option `migrate`. */
 export const INTEGRATIONS = ['tribeline/express-session', 'TribelineStore'] as const

@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { ClientMover } from '../../lib/web/http/cookies/better-route.js'
+import type { ClientMover } from '../../lib/http/cookies/better-route.js'
 import { twoManagers } from '../helpers/session-managers.js'
 import { Browser, secret } from './adapter-suite.js'
 import { adapters } from './adapters.js'

@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { OwnCookie } from '../../lib/web/http/index.js'
+import type { OwnCookie } from '../../lib/http/index.js'
 import { oneManager } from '../helpers/session-managers.js'
 import { Browser, named, SID, secret, type VisitHandler } from './adapter-suite.js'
 import { adapters } from './adapters.js'

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
+import { FIXED, YIELDING } from '../../lib/http/requests/use/request-session.js'
 import { Session } from '../../lib/sessions/session/session.js'
-import { FIXED, YIELDING } from '../../lib/web/http/requests/use/request-session.js'
 import { oneManager } from '../helpers/session-managers.js'
 import { Browser, secret, type VisitHandler } from './adapter-suite.js'
 import { adapters } from './adapters.js'

@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { RequestSession } from '../../lib/web/http/index.js'
+import type { RequestSession } from '../../lib/http/index.js'
 import { oneManager, twoManagers } from '../helpers/session-managers.js'
 import { Browser, SID, secret, type VisitHandler } from './adapter-suite.js'
 import { adapters } from './adapters.js'

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
 import sinon from 'sinon'
-import { SessionHttpStats, type SessionMove } from '../../lib/web/http/index.js'
+import { SessionHttpStats, type SessionMove } from '../../lib/http/index.js'
 import { twoManagers } from '../helpers/session-managers.js'
 import { Browser } from './adapter-suite.js'
 import { type Bag, libraries } from './session-libraries.js'

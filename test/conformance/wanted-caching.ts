@@ -1,5 +1,5 @@
 import type { RequestListener } from 'node:http'
-import { beforeHeaders } from '../../lib/web/http/requests/respond/node-headers.js'
+import { beforeHeaders } from '../../lib/http/requests/respond/node-headers.js'
 
 /** The header `Cache-Control` that a test asks for with `x-cache`. The servers set it as late as their framework allows. */
 export function wantedCaching(headers: Readonly<Record<string, unknown>>): Record<string, string> {

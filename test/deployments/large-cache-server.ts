@@ -4,9 +4,9 @@ import express from 'express'
 import Keyv from 'keyv'
 import { type LoopbackGroup, loopbackOptions } from '../../bench/harness/loopback.js'
 import { serve } from '../../bench/harness/worker.js'
+import session from '../../lib/http/express-session.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
-import { KeyvTribeline } from '../../lib/state/keyv.js'
-import session from '../../lib/web/http/express-session.js'
+import { KeyvTribeline } from '../../lib/integrations/keyv/keyv.js'
 
 /** The orders of a web server with a cache. `GET /KEY` writes the session, and responds with the cached value. */
 export interface CacheOrders {

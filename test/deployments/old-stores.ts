@@ -6,7 +6,7 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import session from 'express-session'
-import type { MigrateOptions } from '../../lib/web/http/stores/migrate/options.js'
+import type { MigrateOptions } from '../../lib/http/stores/migrate/options.js'
 import { until } from '../helpers/loopback-cluster.js'
 
 /** A real store and its server, on the default port. */

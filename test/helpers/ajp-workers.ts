@@ -1,5 +1,5 @@
 import cluster from 'node:cluster'
-import { createAjpServer } from '../../lib/web/ajp/index.js'
+import { createAjpServer } from '../../lib/integrations/ajp/index.js'
 
 /** Two workers that serve AJP. When both listen, it sends their ports to the parent process. */
 if (cluster.isPrimary) {

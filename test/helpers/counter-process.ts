@@ -2,9 +2,9 @@
 
 import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import type { SessionRequest } from '../../lib/http/adapters/node.js'
+import { clusterSession } from '../../lib/http/index.js'
 import { createCluster } from '../../lib/index.js'
-import type { SessionRequest } from '../../lib/web/http/adapters/node.js'
-import { clusterSession } from '../../lib/web/http/index.js'
 import { suspendedRuntime } from './suspended-runtime.js'
 
 const [name = 'child', group = 'test', port, secret = 'secret', membership = '{}', halt = 'stop'] =

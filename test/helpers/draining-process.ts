@@ -2,9 +2,9 @@
 
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import type { SessionRequest } from '../../lib/http/adapters/node.js'
+import { clusterSession, readyHandler } from '../../lib/http/index.js'
 import { createCluster } from '../../lib/index.js'
-import type { SessionRequest } from '../../lib/web/http/adapters/node.js'
-import { clusterSession, readyHandler } from '../../lib/web/http/index.js'
 import { patientRuntime } from './patient-runtime.js'
 
 const [name = 'child', group = 'test', membership = '{}', secret = 'secret', graceMs = '0'] = process.argv.slice(2)

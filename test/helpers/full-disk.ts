@@ -1,6 +1,6 @@
 /** Prints what a database does while its disk is full. A limit on the size of this process's files stands for that. */
 import { execFileSync } from 'node:child_process'
-import { LevelFile } from '../../lib/backends/embedded/disk/level-file.js'
+import { LevelFile } from '../../lib/storage/disk/level-file.js'
 
 const [folder = ''] = process.argv.slice(2)
 const room = (bytes: string): void => void execFileSync('prlimit', ['--pid', String(process.pid), `--fsize=${bytes}:`])

@@ -8,9 +8,9 @@ import { once } from 'node:events'
 import { appendFileSync } from 'node:fs'
 import express from 'express'
 import expressSession from 'express-session'
+import dropIn from '../../lib/http/express-session.js'
+import { TribelineStore } from '../../lib/http/stores/express-session.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
-import dropIn from '../../lib/web/http/express-session.js'
-import { TribelineStore } from '../../lib/web/http/stores/express-session.js'
 import { portWithoutTimeouts } from './http-client.js'
 
 const [how, root] = process.argv.slice(2)

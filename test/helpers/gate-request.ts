@@ -1,4 +1,4 @@
-import type { GateRequest } from '../../lib/web/http/requests/admit/admission.js'
+import type { GateRequest } from '../../lib/http/requests/admit/admission.js'
 
 /** A request with nothing but cookies. */
 export function gateRequest(cookie?: string): GateRequest<undefined> {

@@ -9,7 +9,7 @@ import express from 'express'
 import { ListenError } from '../../lib/base/errors.js'
 import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
 import { createCluster } from '../../lib/index.js'
-import { type AjpServer, type AjpServerOptions, ajpOf, createAjpServer } from '../../lib/web/ajp/index.js'
+import { type AjpServer, type AjpServerOptions, ajpOf, createAjpServer } from '../../lib/integrations/ajp/index.js'
 import {
   type AjpAnswer,
   AjpClient,

@@ -5,14 +5,14 @@ import { Agent, createServer, type IncomingMessage, request, type Server, type S
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
-import { type Cluster, createCluster, type DrainReport, type Session } from '../../lib/index.js'
 import {
   type ClusterSessionOptions,
   clusterSession,
   readyHandler,
   sessionOf,
   upgradeSession,
-} from '../../lib/web/http/index.js'
+} from '../../lib/http/index.js'
+import { type Cluster, createCluster, type DrainReport, type Session } from '../../lib/index.js'
 import { listing, loopbackGroup, until } from '../helpers/loopback-cluster.js'
 import { patientRuntime } from '../helpers/patient-runtime.js'
 import { testWith } from '../helpers/platform.js'

@@ -4,11 +4,11 @@ import type { RequestHandler } from 'express'
 import theirs from 'express-session'
 import fastify from 'fastify'
 import sinon from 'sinon'
+import * as store from '../../lib/http/express.js'
+import session from '../../lib/http/express-session.js'
+import { fastifySession } from '../../lib/http/fastify.js'
+import { clusterSession, type RequestSession, sessionOf } from '../../lib/http/index.js'
 import type { Cluster } from '../../lib/index.js'
-import * as store from '../../lib/web/http/express.js'
-import session from '../../lib/web/http/express-session.js'
-import { fastifySession } from '../../lib/web/http/fastify.js'
-import { clusterSession, type RequestSession, sessionOf } from '../../lib/web/http/index.js'
 import { Browser, secret } from '../conformance/adapter-suite.js'
 import { call, serveWith } from '../conformance/drop-in.js'
 import { type Mount, mounts } from '../conformance/mounts.js'
@@ -16,8 +16,8 @@ import { libraryCopy } from '../helpers/library-copy.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 import { oneManager } from '../helpers/session-managers.js'
 
-const other = libraryCopy<typeof session>('web/http/express-session.js')
-const otherStore = libraryCopy<typeof store>('web/http/express.js')
+const other = libraryCopy<typeof session>('http/express-session.js')
+const otherStore = libraryCopy<typeof store>('http/express.js')
 
 /** With a peer, responses wait for its acknowledgement. */
 async function memberWithPeer(t: ExecutionContext): Promise<Cluster> {

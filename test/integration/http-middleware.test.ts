@@ -9,11 +9,11 @@ import session from 'express-session'
 import fastify from 'fastify'
 import { Hono } from 'hono'
 import request from 'supertest'
-import type { SessionRequest } from '../../lib/web/http/adapters/node.js'
-import { TribelineStore } from '../../lib/web/http/express.js'
-import { fastifySession, sessionOf as sessionOfFastify } from '../../lib/web/http/fastify.js'
-import { type HonoSession, honoSession } from '../../lib/web/http/hono.js'
-import { type ClusterSessionOptions, clusterSession, sessionOf } from '../../lib/web/http/index.js'
+import type { SessionRequest } from '../../lib/http/adapters/node.js'
+import { TribelineStore } from '../../lib/http/express.js'
+import { fastifySession, sessionOf as sessionOfFastify } from '../../lib/http/fastify.js'
+import { type HonoSession, honoSession } from '../../lib/http/hono.js'
+import { type ClusterSessionOptions, clusterSession, sessionOf } from '../../lib/http/index.js'
 import { copyLibrary } from '../helpers/library-copy.js'
 import { oneManager } from '../helpers/session-managers.js'
 
@@ -76,7 +76,7 @@ test.serial(
       await mkdir(join(folder, 'node_modules', name), { recursive: true })
       await writeFile(join(folder, 'node_modules', name, 'package.json'), JSON.stringify({ name, exports: {} }))
     }
-    const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, 'lib/web/http', file)).href)
+    const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, 'lib/http', file)).href)
     await t.throwsAsync(load('express.js'), { message: /express-session/ })
     for (const file of ['index.js', 'fastify.js', 'koa.js', 'hono.js']) await t.notThrowsAsync(load(file), file)
   },

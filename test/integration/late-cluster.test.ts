@@ -5,8 +5,8 @@ import { stub } from 'sinon'
 import supertest from 'supertest'
 import { adminHandler } from '../../lib/admin/index.js'
 import type { Cluster } from '../../lib/index.js'
-import { KeyvTribeline } from '../../lib/state/keyv.js'
-import { RateLimitStore } from '../../lib/state/rate-limit.js'
+import { KeyvTribeline } from '../../lib/integrations/keyv/keyv.js'
+import { RateLimitStore } from '../../lib/integrations/limiters/rate-limit.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
 
 function usersOf(cluster: Promise<Cluster> | (() => Promise<Cluster>)) {

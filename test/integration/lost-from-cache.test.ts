@@ -1,6 +1,6 @@
 import test from 'ava'
-import dropIn, { sessionOf } from '../../lib/web/http/express-session.js'
-import { clusterSession } from '../../lib/web/http/index.js'
+import dropIn, { sessionOf } from '../../lib/http/express-session.js'
+import { clusterSession } from '../../lib/http/index.js'
 import { Browser, secret, type VisitHandler } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'
 import { serveWith } from '../conformance/drop-in.js'

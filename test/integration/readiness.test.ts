@@ -5,9 +5,9 @@ import express from 'express'
 import request from 'supertest'
 import { createNodeRuntime } from '../../lib/base/runtime/node-runtime.js'
 import { probeLiveness } from '../../lib/channel/membership/discovery/liveness-probe.js'
+import session from '../../lib/http/express-session.js'
+import { readyHandler } from '../../lib/http/index.js'
 import { type Cluster, type ClusterOptions, createCluster } from '../../lib/index.js'
-import session from '../../lib/web/http/express-session.js'
-import { readyHandler } from '../../lib/web/http/index.js'
 import { until } from '../netns/host.js'
 
 const SECRET = { secret: 'the secret of the running members' }

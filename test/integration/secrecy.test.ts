@@ -3,8 +3,8 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { inspect } from 'node:util'
 import test from 'ava'
-import { TribelineStore } from '../../lib/web/http/express.js'
-import { clusterSession, SessionHttpStats } from '../../lib/web/http/index.js'
+import { TribelineStore } from '../../lib/http/express.js'
+import { clusterSession, SessionHttpStats } from '../../lib/http/index.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
 
 test('no object and no figure of the library shows a secret, a key or a session id when it is logged', async t => {

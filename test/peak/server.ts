@@ -9,12 +9,12 @@ import Keyv from 'keyv'
 import { type LoopbackGroup, loopbackOptions } from '../../bench/harness/loopback.js'
 import { serve, tell } from '../../bench/harness/worker.js'
 import { adminHandler } from '../../lib/admin/index.js'
+import { routeCookie, TribelineStore } from '../../lib/http/express.js'
+import session from '../../lib/http/express-session.js'
+import { readyHandler } from '../../lib/http/index.js'
 import { type Cluster, type ClusterOptions, createCluster } from '../../lib/index.js'
-import { KeyvTribeline } from '../../lib/state/keyv.js'
-import { RateLimitStore } from '../../lib/state/rate-limit.js'
-import { routeCookie, TribelineStore } from '../../lib/web/http/express.js'
-import session from '../../lib/web/http/express-session.js'
-import { readyHandler } from '../../lib/web/http/index.js'
+import { KeyvTribeline } from '../../lib/integrations/keyv/keyv.js'
+import { RateLimitStore } from '../../lib/integrations/limiters/rate-limit.js'
 import { portWithoutTimeouts } from '../helpers/http-client.js'
 
 /** How the servers of a site are set up. */
@@ -107,7 +107,7 @@ function expressApp(application: Application): RequestListener {
 }
 
 async function fastifyApp({ shedder, maxEventLoopDelay = 1_000, renderMs }: Application): Promise<RequestListener> {
-  const { fastifySession } = await import('../../lib/web/http/fastify.js')
+  const { fastifySession } = await import('../../lib/http/fastify.js')
   const app = load('fastify')()
   await app.register(load(shedder!), { maxEventLoopDelay }).register(fastifySession, { cluster, secret })
   app.get('/read/:key', async () => {
@@ -120,7 +120,7 @@ async function fastifyApp({ shedder, maxEventLoopDelay = 1_000, renderMs }: Appl
 }
 
 async function inRedis(): Promise<ClusterOptions> {
-  const { redisHome } = await import('../../lib/backends/redis/index.js')
+  const { redisHome } = await import('../../lib/integrations/redis/index.js')
   return { sessions: { home: redisHome({ client: load('redis').createClient({ url: 'redis://127.0.0.1' }) }) } }
 }
 

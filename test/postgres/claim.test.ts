@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import test, { type ExecutionContext } from 'ava'
 import pg from 'pg'
-import { postgresHome, postgresSchema } from '../../lib/backends/postgres/index.js'
+import { postgresHome, postgresSchema } from '../../lib/integrations/postgres/index.js'
 import { type ClaimSite, claimSuite, memberOf } from '../helpers/claim-suite.js'
 import { Gate } from '../helpers/gate.js'
 import { hidesIds } from '../helpers/session-ids.js'

@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto'
 import test from 'ava'
 import pg from 'pg'
 import { PostgresProcess } from '../../bench/harness/postgres-process.js'
-import { type PostgresHomeOptions, postgresHome } from '../../lib/backends/postgres/index.js'
 import type { Cluster, ClusterOptions, Session } from '../../lib/index.js'
+import { type PostgresHomeOptions, postgresHome } from '../../lib/integrations/postgres/index.js'
 import { loopbackGroup, type Teardown } from '../helpers/loopback-cluster.js'
 
 /** A commit need not reach the disk, because only processes are killed. */

@@ -2,7 +2,7 @@
 import { Socket } from 'node:net'
 import test from 'ava'
 import pg from 'pg'
-import { type PoolParts, runHooks, timeoutsOf } from '../../lib/backends/postgres/pool.js'
+import { type PoolParts, runHooks, timeoutsOf } from '../../lib/integrations/postgres/pool.js'
 import { sharedServer } from './postgres-group.js'
 
 const server = sharedServer()

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { createClient } from 'redis'
-import { redisHome } from '../../lib/backends/redis/index.js'
+import { redisHome } from '../../lib/integrations/redis/index.js'
 import { claimSuite, memberOf } from '../helpers/claim-suite.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { Deployment } from './deployment.js'

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import test from 'ava'
 import { RedisProcess } from '../../bench/harness/redis-process.js'
-import { redisHome } from '../../lib/backends/redis/index.js'
+import { redisHome } from '../../lib/integrations/redis/index.js'
 import { adapterSuite } from '../conformance/adapter-suite.js'
 import { adapters } from '../conformance/adapters.js'
 import { reused } from '../conformance/session-places.js'

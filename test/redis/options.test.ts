@@ -1,8 +1,8 @@
 import test from 'ava'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
-import { redisHome } from '../../lib/backends/redis/index.js'
 import { createCluster, type SessionsOptions } from '../../lib/index.js'
+import { redisHome } from '../../lib/integrations/redis/index.js'
 
 const home = redisHome({ client: createClient() })
 

@@ -1,7 +1,7 @@
 import { createAdapter as createRedisAdapter } from '@socket.io/redis-adapter'
 import { createClient } from 'redis'
 import { RedisProcess } from '../../bench/harness/redis-process.js'
-import { createAdapter } from '../../lib/web/socket-io/index.js'
+import { createAdapter } from '../../lib/integrations/socket-io/index.js'
 import { PATIENCE_MS, socketIoSuite } from '../conformance/socket-io-suite.js'
 import { loopbackGroup } from '../helpers/loopback-cluster.js'
 

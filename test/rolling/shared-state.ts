@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
 import * as today from '../../lib/index.js'
-import { KeyvTribeline } from '../../lib/state/keyv.js'
+import { KeyvTribeline } from '../../lib/integrations/keyv/keyv.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../lib/testing/sim-random.js'
 import { SEED } from '../helpers/seed.js'

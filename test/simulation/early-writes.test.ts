@@ -1,9 +1,9 @@
 import test from 'ava'
 import sinon from 'sinon'
 import { Connection } from '../../lib/channel/transport/connection.js'
+import { SessionGate } from '../../lib/http/requests/session-gate.js'
 import { Notices } from '../../lib/sessions/session/ids/notices.js'
 import { SessionWriter } from '../../lib/sessions/session/session-writer.js'
-import { SessionGate } from '../../lib/web/http/requests/session-gate.js'
 import { Shops } from './http/shops.js'
 
 /** What a response does in which order. */

@@ -1,6 +1,6 @@
 import test from 'ava'
+import { outcomesOf } from '../../lib/http/requests/request-outcomes.js'
 import type { Interceptor, SessionsOptions } from '../../lib/index.js'
-import { outcomesOf } from '../../lib/web/http/requests/request-outcomes.js'
 import { type Jar, send } from './http/memory-http.js'
 import { APIS, type Api } from './http/shop.js'
 import { type Extras, Shops, type Shown } from './http/shops.js'

@@ -1,8 +1,8 @@
 import test from 'ava'
 import { AdminService } from '../../lib/admin/index.js'
 import { resolveSessionsOptions } from '../../lib/cluster/sessions-options.js'
+import { readyAnswer } from '../../lib/http/index.js'
 import type { SessionsOptions } from '../../lib/index.js'
-import { readyAnswer } from '../../lib/web/http/index.js'
 import { APIS, type Api } from './http/shop.js'
 import { Shops } from './http/shops.js'
 

@@ -1,7 +1,7 @@
 import type { Endpoint, Network, Runtime, Stream } from '../../lib/base/runtime/runtime.js'
+import { readyAnswer } from '../../lib/http/index.js'
 import { type Cluster, type ClusterOptions, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
-import { readyAnswer } from '../../lib/web/http/index.js'
 import { settled } from './counters.js'
 import { logIn, type Visitor } from './placement/outages.js'
 

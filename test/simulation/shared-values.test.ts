@@ -1,5 +1,5 @@
 import test from 'ava'
-import { KeyvTribeline } from '../../lib/state/keyv.js'
+import { KeyvTribeline } from '../../lib/integrations/keyv/keyv.js'
 import { EXCESSIVE } from '../helpers/excessive-values.js'
 import { StateGroup } from '../helpers/state-group.js'
 

@@ -1,7 +1,7 @@
 import type { Runtime } from '../../lib/base/runtime/runtime.js'
+import { readyAnswer } from '../../lib/http/index.js'
 import { type Cluster, createCluster, type DrainOptions, type DrainReport } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
-import { readyAnswer } from '../../lib/web/http/index.js'
 import { SimCore } from '../helpers/sim-core.js'
 import { settled } from './counters.js'
 import { SimFolder } from './disk/sim-folder.js'

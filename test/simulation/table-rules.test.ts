@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { type Cluster, CountUnavailableError, createCluster } from '../../lib/index.js'
-import { ThrottlerStorageTribeline } from '../../lib/state/nestjs-throttler.js'
-import { RateLimiterTribeline } from '../../lib/state/rate-limiter-flexible.js'
+import { ThrottlerStorageTribeline } from '../../lib/integrations/limiters/nestjs-throttler.js'
+import { RateLimiterTribeline } from '../../lib/integrations/limiters/rate-limiter-flexible.js'
 import { RECIPES, runRecipe } from '../helpers/recipes.js'
 import { StateGroup } from '../helpers/state-group.js'
 

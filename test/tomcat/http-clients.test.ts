@@ -5,10 +5,10 @@ import { promisify } from 'node:util'
 import test from 'ava'
 import express, { type RequestHandler } from 'express'
 import expressSession from 'express-session'
+import { routeCookie, TribelineStore } from '../../lib/http/express.js'
+import dropIn from '../../lib/http/express-session.js'
+import { clusterSession } from '../../lib/http/index.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
-import { routeCookie, TribelineStore } from '../../lib/web/http/express.js'
-import dropIn from '../../lib/web/http/express-session.js'
-import { clusterSession } from '../../lib/web/http/index.js'
 
 /** The cookie jars of Java and Python. These tests need no Tomcat, but this is the suite that has Java. */
 

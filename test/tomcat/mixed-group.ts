@@ -1,8 +1,8 @@
 import type { ExecutionContext } from 'ava'
 import { freePorts } from '../../examples/demo/free-port.js'
 import { multicastXml, TomcatProcess, type TomcatSetUp, TRIBES } from '../../examples/tomcat/tomcat-process.js'
-import { fromServerXml, type TomcatHomeOptions, tomcatHome } from '../../lib/backends/tomcat/index.js'
 import type { Cluster, Session } from '../../lib/index.js'
+import { fromServerXml, type TomcatHomeOptions, tomcatHome } from '../../lib/integrations/tomcat/index.js'
 import { loopbackGroup, multicastPort } from '../helpers/loopback-cluster.js'
 
 export const KEY = '000102030405060708090a0b0c0d0e0f'

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
-import { type TomcatHomeOptions, tomcatHome } from '../../lib/backends/tomcat/index.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
+import { type TomcatHomeOptions, tomcatHome } from '../../lib/integrations/tomcat/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { KEY } from './mixed-group.js'
 

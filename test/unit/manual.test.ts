@@ -5,15 +5,14 @@ import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { adminHandler } from '../../lib/admin/index.js'
-import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
-import { PLACEMENT_DEFAULTS } from '../../lib/backends/embedded/placement/placement-options.js'
-import { type PostgresHomeOptions, postgresHome } from '../../lib/backends/postgres/index.js'
-import { connectRedisLayout, type RedisHomeOptions, redisHome } from '../../lib/backends/redis/index.js'
-import { fromServerXml, tomcatHome } from '../../lib/backends/tomcat/index.js'
 import { WARNINGS } from '../../lib/base/warnings.js'
 import { RECORDS } from '../../lib/cluster/cluster-log.js'
 import { resolveClusterOptions } from '../../lib/cluster/cluster-options.js'
 import { BACKUP_TIME_DEFAULTS } from '../../lib/cluster/sessions-options.js'
+import { resolveRebalance } from '../../lib/http/balance/options.js'
+import session from '../../lib/http/express-session.js'
+import { clusterSession, type RouteCookieOptions } from '../../lib/http/index.js'
+import { StoredSessions } from '../../lib/http/stores/stored-sessions.js'
 import {
   type Cluster,
   compress,
@@ -25,16 +24,17 @@ import {
   tcpFailureDetector,
   throughput,
 } from '../../lib/index.js'
-import { signFile, startDeployer } from '../../lib/state/deploy/index.js'
-import { KeyvTribeline } from '../../lib/state/keyv.js'
-import { ThrottlerStorageTribeline } from '../../lib/state/nestjs-throttler.js'
-import { RateLimitStore } from '../../lib/state/rate-limit.js'
+import { createAjpServer } from '../../lib/integrations/ajp/index.js'
+import { signFile, startDeployer } from '../../lib/integrations/deploy/index.js'
+import { KeyvTribeline } from '../../lib/integrations/keyv/keyv.js'
+import { ThrottlerStorageTribeline } from '../../lib/integrations/limiters/nestjs-throttler.js'
+import { RateLimitStore } from '../../lib/integrations/limiters/rate-limit.js'
+import { type PostgresHomeOptions, postgresHome } from '../../lib/integrations/postgres/index.js'
+import { connectRedisLayout, type RedisHomeOptions, redisHome } from '../../lib/integrations/redis/index.js'
+import { fromServerXml, tomcatHome } from '../../lib/integrations/tomcat/index.js'
+import { diskStorage } from '../../lib/storage/disk/index.js'
+import { PLACEMENT_DEFAULTS } from '../../lib/storage/placement/placement-options.js'
 import { SimCluster } from '../../lib/testing/index.js'
-import { createAjpServer } from '../../lib/web/ajp/index.js'
-import { resolveRebalance } from '../../lib/web/balance/options.js'
-import session from '../../lib/web/http/express-session.js'
-import { clusterSession, type RouteCookieOptions } from '../../lib/web/http/index.js'
-import { StoredSessions } from '../../lib/web/http/stores/stored-sessions.js'
 import { manualPages } from '../examples/manual-blocks.js'
 import { filesBelow } from '../helpers/files-below.js'
 
@@ -179,7 +179,7 @@ const MIDDLEWARE: Subject = {
   ...at('options.md', 'Middleware'),
   call: options => clusterSession(withCluster(options)),
   blocks: ['cookie', 'signOn'],
-  rules: 'web/http',
+  rules: 'http',
 }
 const SUBJECTS: Readonly<Record<string, Subject>> = {
   createCluster: CLUSTER,
@@ -202,31 +202,31 @@ const SUBJECTS: Readonly<Record<string, Subject>> = {
   createAjpServer: {
     ...at('options.md', 'createAjpServer'),
     call: options => createAjpServer(() => {}, options),
-    rules: 'web/ajp',
+    rules: 'integrations/ajp',
   },
   compress: interceptor('compress', compress),
   dispatch: interceptor('dispatch', dispatch),
   tcpFailureDetector: interceptor('tcpFailureDetector', tcpFailureDetector),
   throughput: interceptor('throughput', throughput),
   adminHandler: { ...at('dashboard.md', 'Options'), call: options => adminHandler(cluster, options) },
-  diskStorage: { ...at('disk.md', 'Options'), call: diskStorage, rules: 'backends/embedded/disk' },
+  diskStorage: { ...at('disk.md', 'Options'), call: diskStorage, rules: 'storage/disk' },
   redisHome: {
     ...at('redis.md', 'Options'),
     call: (options: object) => redisHome({ client: unconnectedClient(), ...options }),
     more: ['client', 'reads'] satisfies (keyof RedisHomeOptions)[],
-    rules: 'backends/redis',
+    rules: 'integrations/redis',
   },
   postgresHome: {
     ...at('postgres.md', 'Options'),
     call: (options: object) => postgresHome({ pool: { connect() {}, Client() {} } as never, ...options }),
     more: ['pool', 'reads'] satisfies (keyof PostgresHomeOptions)[],
-    rules: 'backends/external',
+    rules: 'integrations/database',
   },
   tomcatHome: {
     ...at('tomcat.md', 'tomcatHome'),
     call: tomcatHome,
     blocks: ['membership', 'receiver', 'cookie'],
-    rules: 'backends/tomcat',
+    rules: 'integrations/tomcat',
   },
   fromServerXml: { ...at('tomcat.md', 'fromServerXml'), call: options => fromServerXml('server.xml', options) },
   startDeployer: { ...at('file-distribution.md', 'Options'), of: 'startDeployer', call: startDeployer },

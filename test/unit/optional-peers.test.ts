@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { ClassicLevel } from 'classic-level'
 import { stub } from 'sinon'
-import { diskStorage } from '../../lib/backends/embedded/disk/index.js'
-import { redisHome } from '../../lib/backends/redis/index.js'
+import { redisHome } from '../../lib/integrations/redis/index.js'
+import { diskStorage } from '../../lib/storage/disk/index.js'
 
 test('npm installs the package beside any version of a peer', t => {
   const { peerDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))

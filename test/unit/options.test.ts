@@ -7,10 +7,10 @@ import { throughput } from '../../lib/channel/interceptors/throughput.js'
 import { type ClusterOptions, resolveClusterOptions } from '../../lib/cluster/cluster-options.js'
 import { createCluster } from '../../lib/cluster/create.js'
 import { resolveDrainOptions } from '../../lib/cluster/drain.js'
+import { createAjpServer } from '../../lib/integrations/ajp/index.js'
 import { resolveReplicaOptions } from '../../lib/replication/model/options.js'
 import { ALL_RULES } from '../../lib/replication/model/test-rules.js'
 import { resolveDeltaManagerOptions } from '../../lib/sessions/session/delta-manager-options.js'
-import { createAjpServer } from '../../lib/web/ajp/index.js'
 
 interface Options {
   readonly name: string

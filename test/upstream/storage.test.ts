@@ -8,11 +8,11 @@ import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { ClassicLevel } from 'classic-level'
 import { Packr } from 'msgpackr'
-import { fileName, manifestIn } from '../../lib/backends/embedded/disk/level-check.js'
-import { isTableIntact, readLog } from '../../lib/backends/embedded/disk/level-format.js'
-import { fromNodeRedis } from '../../lib/backends/redis/clients/node-redis.js'
 import { ValueCopy } from '../../lib/channel/wire/value-copy.js'
 import { wrapFields } from '../../lib/channel/wire/value-fields.js'
+import { fromNodeRedis } from '../../lib/integrations/redis/clients/node-redis.js'
+import { fileName, manifestIn } from '../../lib/storage/disk/level-check.js'
+import { isTableIntact, readLog } from '../../lib/storage/disk/level-format.js'
 
 const require = createRequire(import.meta.url)
 

@@ -7,7 +7,6 @@ import test from 'ava'
 import fastify from 'fastify'
 import Koa from 'koa'
 import supertest from 'supertest'
-import type { Session } from '../../lib/sessions/session/session.js'
 import {
   anyKeyInCookie,
   carriedBy,
@@ -16,7 +15,8 @@ import {
   type Ids,
   moveToOwnKey,
   requestOf,
-} from '../../lib/web/http/stores/fastify-session-object.js'
+} from '../../lib/http/stores/fastify-session-object.js'
+import type { Session } from '../../lib/sessions/session/session.js'
 
 /** Without their types, which would claim `request.session` for the whole program. */
 const require = createRequire(import.meta.url)

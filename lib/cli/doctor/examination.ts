@@ -1,5 +1,4 @@
 import { Buffer } from 'node:buffer'
-import { decodeMember } from '../../backends/tomcat/tribes/member-package.js'
 import { isProduction } from '../../base/runtime/node-development.js'
 import type { Endpoint, Network, Runtime } from '../../base/runtime/runtime.js'
 import { pollUntil, sleep } from '../../base/runtime/time-limit.js'
@@ -15,6 +14,7 @@ import { ALLOW_MULTICAST } from '../../channel/membership/multicast-warning.js'
 import { announcedEndpoint, LOOPBACK, onOwnHost, ownAddress } from '../../channel/membership/own-address.js'
 import { OTHER_KEYS } from '../../channel/security/refusals.js'
 import { SecureNetwork } from '../../channel/security/secure-network.js'
+import { decodeMember } from '../../integrations/tomcat/tribes/member-package.js'
 import { type Ask, askOnce, dialContextOf, findMoved } from './asker.js'
 import type { Evidence, MulticastCheck, NameCheck, PortCheck, ProbeResponse, Stranger } from './evidence.js'
 

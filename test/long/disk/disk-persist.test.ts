@@ -7,8 +7,8 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import { build } from 'esbuild'
-import { diskStorage } from '../../../lib/backends/embedded/disk/index.js'
 import { type ClusterOptions, createCluster, type SessionsOptions } from '../../../lib/index.js'
+import { diskStorage } from '../../../lib/storage/disk/index.js'
 
 const PROGRAM = fileURLToPath(new URL('../../helpers/persist-server.js', import.meta.url))
 

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import test from 'ava'
-import { HEADERS } from '../../../lib/backends/embedded/disk/scope-header.js'
 import { decodeFields, encodeFields } from '../../../lib/replication/messages/entry-codec.js'
+import { HEADERS } from '../../../lib/storage/disk/scope-header.js'
 import { SEED } from '../../helpers/seed.js'
 import { OwnFolders } from '../../simulation/disk/own-folders.js'
 import type { PersistHosts } from '../../simulation/disk/persist-hosts.js'

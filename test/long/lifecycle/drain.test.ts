@@ -1,7 +1,7 @@
 import test from 'ava'
+import { readyAnswer } from '../../../lib/http/index.js'
 import { type Cluster, type ClusterOptions, createCluster, type DrainReport } from '../../../lib/index.js'
 import { type Launch, SimCluster } from '../../../lib/testing/sim-cluster.js'
-import { readyAnswer } from '../../../lib/web/http/index.js'
 import { seeds } from '../../helpers/seed.js'
 
 const SESSIONS = 20

@@ -1,10 +1,10 @@
 import test from 'ava'
 import { AdminService } from '../../../lib/admin/index.js'
 import { createCommandChannel } from '../../../lib/cluster/create.js'
+import { readyAnswer } from '../../../lib/http/index.js'
 import { type Cluster, type ClusterOptions, createCluster, type SessionsOptions } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { createSimRuntime } from '../../../lib/testing/sim-runtime.js'
-import { readyAnswer } from '../../../lib/web/http/index.js'
 import { settled } from '../../simulation/counters.js'
 import { answers, logIn, logOut, strangers } from '../../simulation/placement/outages.js'
 

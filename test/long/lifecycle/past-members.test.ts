@@ -1,6 +1,6 @@
 import test from 'ava'
-import { Announcements } from '../../../lib/backends/embedded/placement/announcements.js'
 import { type Cluster, type ClusterOptions, createCluster } from '../../../lib/index.js'
+import { Announcements } from '../../../lib/storage/placement/announcements.js'
 import { SimCluster } from '../../../lib/testing/index.js'
 import { Site } from '../../simulation/http/site.js'
 

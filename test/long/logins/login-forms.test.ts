@@ -1,6 +1,6 @@
 import { promisify } from 'node:util'
 import test from 'ava'
-import type { RequestSession } from '../../../lib/web/http/index.js'
+import type { RequestSession } from '../../../lib/http/index.js'
 import { AccountSite, type Handler } from '../../conformance/account-site.js'
 import { acrossSetUps } from '../../conformance/across-set-ups.js'
 import { Browser, secret } from '../../conformance/adapter-suite.js'

@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import test from 'ava'
 import session from 'express-session'
 import fileStore from 'session-file-store'
-import dropIn from '../../../lib/web/http/express-session.js'
+import dropIn from '../../../lib/http/express-session.js'
 import { checkStore } from '../../conformance/migration-suite.js'
 
 test('migrate: from session-file-store', async t => {

@@ -1,7 +1,7 @@
 import test from 'ava'
-import { isOpeningOf } from '../../../lib/backends/embedded/placement/opening-id.js'
 import { SessionEndedError } from '../../../lib/base/errors.js'
 import type { Session } from '../../../lib/sessions/session/session.js'
+import { isOpeningOf } from '../../../lib/storage/placement/opening-id.js'
 import { allReady, holdersOf, type PlacedGroup, placedGroup, settled } from '../../simulation/placement/placed-group.js'
 import type { PlacedMember, PlacedOptions } from '../../simulation/placement/placed-member.js'
 

@@ -1,6 +1,6 @@
 import test from 'ava'
-import { OwnerWrite } from '../../../lib/backends/embedded/placement/owner-write.js'
 import type { SendReceipt, TopicSendOptions } from '../../../lib/channel/topic.js'
+import { OwnerWrite } from '../../../lib/storage/placement/owner-write.js'
 import { EMBEDDED } from '../../conformance/set-ups.js'
 
 test('a member without a copy counts each confirmation that arrives within the timeout', async t => {

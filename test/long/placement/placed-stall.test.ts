@@ -1,9 +1,9 @@
 import test from 'ava'
 import { SessionOvertakenError } from '../../../lib/base/errors.js'
+import { untilFresh } from '../../../lib/http/requests/after-wait.js'
+import { HttpSessions } from '../../../lib/http/requests/http-sessions.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
-import { untilFresh } from '../../../lib/web/http/requests/after-wait.js'
-import { HttpSessions } from '../../../lib/web/http/requests/http-sessions.js'
 import { seeds } from '../../helpers/seed.js'
 import { leave, SESSIONS, settled } from '../../simulation/counters.js'
 

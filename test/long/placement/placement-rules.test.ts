@@ -1,7 +1,7 @@
 import test from 'ava'
-import type { PlacementRules } from '../../../lib/backends/embedded/placement/rules.js'
 import type { Session } from '../../../lib/sessions/session/session.js'
 import { readWriteToken } from '../../../lib/sessions/session/write-token.js'
+import type { PlacementRules } from '../../../lib/storage/placement/rules.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { type PlacedGroup, settled, stored } from '../../simulation/placement/placed-group.js'
 import { type PlacedMember, type PlacedOptions, placedMember } from '../../simulation/placement/placed-member.js'

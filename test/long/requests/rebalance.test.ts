@@ -1,7 +1,7 @@
 import test from 'ava'
+import { BetterRoute } from '../../../lib/http/cookies/better-route.js'
 import { type Cluster, type ClusterOptions, createCluster } from '../../../lib/index.js'
 import { type Launch, SimCluster } from '../../../lib/testing/sim-cluster.js'
-import { BetterRoute } from '../../../lib/web/http/cookies/better-route.js'
 
 const MINUTE_MS = 60_000
 const STEP_MS = 500

@@ -1,8 +1,8 @@
 import test, { type ExecutionContext } from 'ava'
-import { AnonymousSessions } from '../../../lib/backends/embedded/limit/anonymous-sessions.js'
 import type { Clock } from '../../../lib/base/runtime/runtime.js'
 import type { RecordChange } from '../../../lib/replication/model/record-store.js'
 import { digestOf } from '../../../lib/sessions/session/ids/history-table.js'
+import { AnonymousSessions } from '../../../lib/storage/limit/anonymous-sessions.js'
 import { EMBEDDED } from '../../conformance/set-ups.js'
 import { SimFile } from '../../simulation/disk/sim-file.js'
 

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { TribelineStore } from '../../../lib/web/http/stores/express-session.js'
+import { TribelineStore } from '../../../lib/http/stores/express-session.js'
 import { sessionStoreSuite } from '../../conformance/session-store-suite.js'
 import { EMBEDDED } from '../../conformance/set-ups.js'
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
-import { tomcatHome } from '../../../lib/backends/tomcat/index.js'
+import { tomcatHome } from '../../../lib/integrations/tomcat/index.js'
 import { adapterSuite, type Register, SID } from '../../conformance/adapter-suite.js'
 import { adapters } from '../../conformance/adapters.js'
 import { backendSuite } from '../../conformance/backend-suite.js'

@@ -1,10 +1,10 @@
 import test from 'ava'
 import { AdminService } from '../../../lib/admin/index.js'
 import type { Cluster } from '../../../lib/index.js'
-import { KeyvTribeline } from '../../../lib/state/keyv.js'
-import { ThrottlerStorageTribeline } from '../../../lib/state/nestjs-throttler.js'
-import { RateLimitStore } from '../../../lib/state/rate-limit.js'
-import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
+import { KeyvTribeline } from '../../../lib/integrations/keyv/keyv.js'
+import { ThrottlerStorageTribeline } from '../../../lib/integrations/limiters/nestjs-throttler.js'
+import { RateLimitStore } from '../../../lib/integrations/limiters/rate-limit.js'
+import { RateLimiterTribeline } from '../../../lib/integrations/limiters/rate-limiter-flexible.js'
 import { StateGroup } from '../../helpers/state-group.js'
 
 const DAY_MS = 86_400_000

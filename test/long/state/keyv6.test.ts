@@ -3,7 +3,7 @@ import { gunzip, gzip } from 'node:zlib'
 import test from 'ava'
 import Keyv5 from 'keyv'
 import Keyv from 'keyv6'
-import { KeyvTribeline } from '../../../lib/state/keyv.js'
+import { KeyvTribeline } from '../../../lib/integrations/keyv/keyv.js'
 import { blocksOf } from '../../examples/manual-blocks.js'
 import { StateGroup } from '../../helpers/state-group.js'
 

@@ -1,9 +1,9 @@
 import { setImmediate } from 'node:timers/promises'
 import test from 'ava'
 import type { Cluster } from '../../../lib/index.js'
-import { ThrottlerStorageTribeline } from '../../../lib/state/nestjs-throttler.js'
-import { RateLimitStore } from '../../../lib/state/rate-limit.js'
-import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
+import { ThrottlerStorageTribeline } from '../../../lib/integrations/limiters/nestjs-throttler.js'
+import { RateLimitStore } from '../../../lib/integrations/limiters/rate-limit.js'
+import { RateLimiterTribeline } from '../../../lib/integrations/limiters/rate-limiter-flexible.js'
 import { nestServer } from '../../helpers/nest-server.js'
 import { StateGroup } from '../../helpers/state-group.js'
 

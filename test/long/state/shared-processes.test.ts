@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import test, { type ExecutionContext } from 'ava'
 import { loopbackGroup } from '../../../bench/harness/loopback.js'
 import { Worker } from '../../../bench/harness/worker.js'
-import { signFile } from '../../../lib/state/deploy/index.js'
+import { signFile } from '../../../lib/integrations/deploy/index.js'
 import { until } from '../../helpers/loopback-cluster.js'
 import type { SharedMember } from '../../helpers/shared-member.js'
 

@@ -1,8 +1,8 @@
 import test from 'ava'
 import type { Cluster } from '../../../lib/index.js'
-import { KeyvTribeline } from '../../../lib/state/keyv.js'
-import { ThrottlerStorageTribeline } from '../../../lib/state/nestjs-throttler.js'
-import { RateLimiterTribeline } from '../../../lib/state/rate-limiter-flexible.js'
+import { KeyvTribeline } from '../../../lib/integrations/keyv/keyv.js'
+import { ThrottlerStorageTribeline } from '../../../lib/integrations/limiters/nestjs-throttler.js'
+import { RateLimiterTribeline } from '../../../lib/integrations/limiters/rate-limiter-flexible.js'
 import { SLICE } from '../../../lib/state/sync/slices.js'
 import { StateGroup } from '../../helpers/state-group.js'
 

@@ -1,7 +1,7 @@
 import test from 'ava'
 import sinon from 'sinon'
 import type { Cluster } from '../../../lib/index.js'
-import { KeyvTribeline } from '../../../lib/state/keyv.js'
+import { KeyvTribeline } from '../../../lib/integrations/keyv/keyv.js'
 import { Rows } from '../../../lib/state/table/rows.js'
 import { Intake } from '../../../lib/state/table/transfer.js'
 import type { SimCluster } from '../../../lib/testing/sim-cluster.js'

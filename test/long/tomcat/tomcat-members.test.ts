@@ -1,20 +1,20 @@
 import test from 'ava'
-import { type TomcatHomeOptions, tomcatHome } from '../../../lib/backends/tomcat/index.js'
-import { box, javaMap, javaString, javaStrings } from '../../../lib/backends/tomcat/java/classes.js'
-import { store } from '../../../lib/backends/tomcat/java/stored-value.js'
-import type { JavaNode } from '../../../lib/backends/tomcat/java/tree.js'
-import { actionOf, encodeDelta } from '../../../lib/backends/tomcat/sessions/delta.js'
-import { GREETING } from '../../../lib/backends/tomcat/sessions/last-writes.js'
+import { type Cluster, createCluster } from '../../../lib/index.js'
+import { type TomcatHomeOptions, tomcatHome } from '../../../lib/integrations/tomcat/index.js'
+import { box, javaMap, javaString, javaStrings } from '../../../lib/integrations/tomcat/java/classes.js'
+import { store } from '../../../lib/integrations/tomcat/java/stored-value.js'
+import type { JavaNode } from '../../../lib/integrations/tomcat/java/tree.js'
+import { actionOf, encodeDelta } from '../../../lib/integrations/tomcat/sessions/delta.js'
+import { GREETING } from '../../../lib/integrations/tomcat/sessions/last-writes.js'
 import {
   encodeMessage,
   encodeNewId,
   isChange,
   readMessage,
   type SessionMessage,
-} from '../../../lib/backends/tomcat/sessions/messages.js'
-import { settingsOf } from '../../../lib/backends/tomcat/settings.js'
-import { TribesChannel } from '../../../lib/backends/tomcat/tribes/tribes-channel.js'
-import { type Cluster, createCluster } from '../../../lib/index.js'
+} from '../../../lib/integrations/tomcat/sessions/messages.js'
+import { settingsOf } from '../../../lib/integrations/tomcat/settings.js'
+import { TribesChannel } from '../../../lib/integrations/tomcat/tribes/tribes-channel.js'
 import { digestOf, FORMER_ID } from '../../../lib/sessions/session/ids/history-table.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { seeds } from '../../helpers/seed.js'

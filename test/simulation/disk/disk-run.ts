@@ -1,6 +1,6 @@
-import { Disk, type DiskOptions } from '../../../lib/backends/embedded/disk/disk.js'
-import { PersistedFileError } from '../../../lib/backends/embedded/disk/persisted-file.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
+import { Disk, type DiskOptions } from '../../../lib/storage/disk/disk.js'
+import { PersistedFileError } from '../../../lib/storage/disk/persisted-file.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { watchAbandonedSessions } from '../abandoned-sessions.js'

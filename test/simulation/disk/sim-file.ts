@@ -1,5 +1,5 @@
-import type { FileChange, PersistedFile } from '../../../lib/backends/embedded/disk/persisted-file.js'
 import type { Clock } from '../../../lib/base/runtime/runtime.js'
+import type { FileChange, PersistedFile } from '../../../lib/storage/disk/persisted-file.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'
 
 const WRITE_MS_MAX = 30

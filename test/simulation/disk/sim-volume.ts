@@ -1,7 +1,7 @@
 import { constants } from 'node:os'
 import path from 'node:path'
-import type { FileSystem } from '../../../lib/backends/embedded/disk/files/file-system.js'
 import type { Clock } from '../../../lib/base/runtime/runtime.js'
+import type { FileSystem } from '../../../lib/storage/disk/files/file-system.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'
 
 /** The errors that a volume can be told to fail with. */

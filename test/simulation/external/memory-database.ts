@@ -1,4 +1,6 @@
-import { CACHE_RULES, DatabaseBackend } from '../../../lib/backends/external/database-backend.js'
+import { sleep } from '../../../lib/base/runtime/time-limit.js'
+import { decodeText } from '../../../lib/channel/wire/text.js'
+import { CACHE_RULES, DatabaseBackend } from '../../../lib/integrations/database/database-backend.js'
 import {
   type DatabaseDeps,
   DatabaseUnavailableError,
@@ -7,10 +9,8 @@ import {
   type SessionChange,
   type SessionDatabase,
   type Written,
-} from '../../../lib/backends/external/session-database.js'
-import { nameOf, SUMMARY_FIELDS, summaryOf } from '../../../lib/backends/external/stored-session.js'
-import { sleep } from '../../../lib/base/runtime/time-limit.js'
-import { decodeText } from '../../../lib/channel/wire/text.js'
+} from '../../../lib/integrations/database/session-database.js'
+import { nameOf, SUMMARY_FIELDS, summaryOf } from '../../../lib/integrations/database/stored-session.js'
 import { MAX_INACTIVE } from '../../../lib/replication/model/record-store.js'
 import type { SessionHome } from '../../../lib/sessions/contract/session-backend.js'
 import { PRINCIPAL } from '../../../lib/sessions/session/principal.js'

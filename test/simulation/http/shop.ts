@@ -2,15 +2,15 @@ import { createServer, type Server } from 'node:http'
 import { promisify } from 'node:util'
 import express, { type ErrorRequestHandler, type Express, type Request } from 'express'
 import session from 'express-session'
-import type { Cluster } from '../../../lib/index.js'
 import {
   isStale,
   type RouteCookieOptions,
   routeCookie,
   sessionOf as storedOf,
   TribelineStore,
-} from '../../../lib/web/http/express.js'
-import { clusterSession, sessionOf } from '../../../lib/web/http/index.js'
+} from '../../../lib/http/express.js'
+import { clusterSession, sessionOf } from '../../../lib/http/index.js'
+import type { Cluster } from '../../../lib/index.js'
 
 /** The ways in which an application gets its sessions. */
 export const APIS = ['middleware', 'store', 'store with routeCookie'] as const

@@ -1,7 +1,7 @@
 import type { Server } from 'node:http'
 import debugging from 'debug'
-import { Disk } from '../../../lib/backends/embedded/disk/disk.js'
 import { type Cluster, createCluster, type SessionsOptions } from '../../../lib/index.js'
+import { Disk } from '../../../lib/storage/disk/disk.js'
 import { type Launch, SimCluster } from '../../../lib/testing/sim-cluster.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'
 import { SimFile } from '../disk/sim-file.js'

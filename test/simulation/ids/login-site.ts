@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { createServer, type Server } from 'node:http'
 import express from 'express'
 import Koa from 'koa'
+import dropIn, { sessionOf } from '../../../lib/http/express-session.js'
+import type { RequestSession } from '../../../lib/http/index.js'
+import { KoaSessionStore, koaSession, routeCookie } from '../../../lib/http/koa.js'
 import type { Cluster } from '../../../lib/index.js'
-import dropIn, { sessionOf } from '../../../lib/web/http/express-session.js'
-import type { RequestSession } from '../../../lib/web/http/index.js'
-import { KoaSessionStore, koaSession, routeCookie } from '../../../lib/web/http/koa.js'
 import { koaSession as theirSession } from '../../conformance/session-libraries.js'
 
 /** Our middleware for Koa, `tribeline/express-session`, or koa-session with our store. */

@@ -70,18 +70,18 @@ export const SMALL_LIMITS: Readonly<Record<string, SmallValues>> = {
   'sessions/session/write-token': { ORIGINS_MAX: [1] },
   'sessions/users/login-limits': { BATCH_MAX: [1, 2] },
 
-  'backends/embedded/disk/disk-scope': { WRITE_BYTES: [200], WRITE_RECORDS: [1, 3] },
-  'backends/embedded/disk/housekeeping': { CHECKS_MAX: [4, 16], PASSIVATIONS_MAX: [1, 4], SAMPLED_ROWS: [4] },
-  'backends/embedded/disk/image-file': { READ_BYTES: [300, 2_000], ALTERED_MAX: [1, 4] },
-  'backends/embedded/disk/tables/table-files': { READ_BYTES: [100] },
-  'backends/embedded/disk/tables/table-on-disk': {
+  'storage/disk/disk-scope': { WRITE_BYTES: [200], WRITE_RECORDS: [1, 3] },
+  'storage/disk/housekeeping': { CHECKS_MAX: [4, 16], PASSIVATIONS_MAX: [1, 4], SAMPLED_ROWS: [4] },
+  'storage/disk/image-file': { READ_BYTES: [300, 2_000], ALTERED_MAX: [1, 4] },
+  'storage/disk/tables/table-files': { READ_BYTES: [100] },
+  'storage/disk/tables/table-on-disk': {
     'JOURNAL_BYTES.least': [500],
     'JOURNAL_BYTES.most': [4_000],
     FILES_MAX: [2],
   },
-  'backends/embedded/placement/client-accesses': { KEYS_MAX: [1, 3] },
-  'backends/embedded/placement/partitioned-store': { LOST_MAX: [1], REASONS_MAX: [1] },
-  'backends/embedded/placement/promises': { ASKING_MAX: [2, 4] },
+  'storage/placement/client-accesses': { KEYS_MAX: [1, 3] },
+  'storage/placement/partitioned-store': { LOST_MAX: [1], REASONS_MAX: [1] },
+  'storage/placement/promises': { ASKING_MAX: [2, 4] },
 }
 
 /** The URL of a compiled file of that table. */

@@ -1,5 +1,5 @@
-import { Disk } from '../../../lib/backends/embedded/disk/disk.js'
 import { type Cluster, createCluster, SessionUnavailableError } from '../../../lib/index.js'
+import { Disk } from '../../../lib/storage/disk/disk.js'
 import { SimCluster, type SimClusterOptions } from '../../../lib/testing/sim-cluster.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { settled } from '../counters.js'

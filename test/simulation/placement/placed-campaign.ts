@@ -1,4 +1,4 @@
-import { ALL_PLACEMENT_RULES, type PlacementRules } from '../../../lib/backends/embedded/placement/rules.js'
+import { ALL_PLACEMENT_RULES, type PlacementRules } from '../../../lib/storage/placement/rules.js'
 import { type LimitChoice, limitsArgument } from '../limits/small-limits.js'
 import { type Fault, runPlaced } from './placed-run.js'
 

@@ -1,4 +1,4 @@
-import type { PlacementRules } from '../../../lib/backends/embedded/placement/rules.js'
+import type { PlacementRules } from '../../../lib/storage/placement/rules.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'
 import { membershipOf } from '../ring-seeds.js'

@@ -1,9 +1,9 @@
 import test, { type ExecutionContext } from 'ava'
 import sinon from 'sinon'
 import { Warnings } from '../../../lib/base/warnings.js'
+import { warnNotStored } from '../../../lib/http/requests/respond/refusal.js'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
-import { warnNotStored } from '../../../lib/web/http/requests/respond/refusal.js'
 import { oneManager } from '../../helpers/session-managers.js'
 import { leave, settled } from '../../simulation/counters.js'
 

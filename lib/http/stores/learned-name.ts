@@ -1,0 +1,51 @@
+import type { ServerResponse } from 'node:http'
+import { parseCookie } from 'cookie'
+import type { Session } from '../../sessions/session/session.js'
+import { bindToCookie, type CookieTest, isBoundTo, namesWith } from '../cookies/cookie-name.js'
+import { pairOf } from '../cookies/shared-caches.js'
+import { headersOf } from '../requests/respond/node-headers.js'
+import { settle } from './callbacks.js'
+import type { StoredSessions } from './stored-sessions.js'
+
+/**
+ * The name of a library's cookie, as its responses have shown it. express-session and @fastify/session save a session before they set
+ * its cookie. So the first session of a process is tied to its name by a second write.
+ */
+export class LearnedName {
+  readonly #stored: StoredSessions
+  #name: string | undefined
+  /** Whether the store serves cookies with different names, so that none can be presumed. */
+  #varies = false
+  #middleware: unknown
+
+  constructor(stored: StoredSessions) {
+    this.#stored = stored
+  }
+
+  /** Notes something that stands for a middleware of the store. A second middleware may have another name. */
+  usedBy(middleware: unknown): void {
+    this.#middleware ??= middleware
+    this.#varies ||= middleware !== undefined && middleware !== this.#middleware
+  }
+
+  /** Call it before a request saves a new session. Returns the name to save with it. */
+  for(res: ServerResponse | undefined, sid: string, test: CookieTest): string | undefined {
+    if (res === undefined) return undefined
+    const presumed = this.#varies ? undefined : this.#name
+    res.once('close', () => {
+      const [name, other] = namesWith(parseCookie(headersOf(res).getSetCookie().map(pairOf).join(';')), test)
+      if (name === undefined || other !== undefined || name === presumed) return
+      this.#varies ||= (this.#name ?? name) !== name
+      this.#name = name
+      const bind = (): Promise<unknown> | undefined => this.#bind(this.#stored.find(sid), name)
+      settle(this.#stored, { sid }, () => {}, bind)
+    })
+    return presumed
+  }
+
+  #bind(session: Session | undefined, name: string): Promise<unknown> | undefined {
+    if (session === undefined || isBoundTo(session, name)) return undefined
+    bindToCookie(session, name)
+    return this.#stored.sessions.manager.commit(session, { detect: 'set' })
+  }
+}

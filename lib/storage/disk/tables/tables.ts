@@ -1,0 +1,145 @@
+import path from 'node:path'
+import type { Timer } from '../../../base/runtime/runtime.js'
+import { inTime } from '../../../base/runtime/time-limit.js'
+import { type MemberId, startedAtMs } from '../../../channel/membership/member.js'
+import type { StorageHost, StoredTable, TableStorage } from '../../../state/sync/table-storage.js'
+import { attempt } from '../files/file-errors.js'
+import { type FileSystem, namesIn, syncFolderNow } from '../files/file-system.js'
+import { OLD_TABLES, TABLES } from '../level-folder.js'
+import { DefaultMap } from './default-map.js'
+import { setTableAside, setTablesAside } from './old-tables.js'
+import { TableFiles } from './table-files.js'
+import { TableOnDisk, type TableOnDiskDeps } from './table-on-disk.js'
+import { TableUse, USED_EVERY_MS } from './table-use.js'
+
+/** So long after its start, the holder warns of tables that no process has opened. */
+const UNUSED_AFTER_MS = 3 * USED_EVERY_MS
+const NAMED_MAX = 10
+/** A table that is opened late still gives the other hosts this long to open it too. */
+const AWAIT_MIN_MS = 1_000
+/** A disk that needs longer for the last syncs hangs. */
+const LAST_SYNCS_MS = 30_000
+
+interface TablesDeps extends Omit<TableOnDiskDeps, 'name' | 'files' | 'awaitUntilMs' | 'use' | 'lastSyncs'> {
+  /** The folder of `persist`. */
+  readonly root: string
+  readonly fs: FileSystem
+  readonly awaitMembersMs: number
+}
+
+/** The maps and counters in a `persist` folder. Each has a subfolder, which only the processes that have it open read and write. */
+export class Tables implements TableStorage {
+  readonly #deps: TablesDeps
+  readonly #root: string
+  /** The wait for other hosts overlaps with that of the sessions. */
+  readonly #awaitUntilMs: number
+  readonly #lastSyncs = new Set<Promise<void>>()
+  #timer: Timer | undefined
+
+  constructor(deps: TablesDeps) {
+    this.#deps = deps
+    this.#root = path.join(deps.root, TABLES)
+    this.#awaitUntilMs = deps.clock.monotonic() + deps.awaitMembersMs
+  }
+
+  open(name: string, host: StorageHost, isByDefault: boolean): StoredTable {
+    const { clock, awaitMembersMs, fs } = this.#deps
+    const folder = folderNameOf(name)
+    const files = new TableFiles(fs, this.#root, folder)
+    const awaitUntilMs = Math.max(this.#awaitUntilMs, clock.monotonic() + Math.min(AWAIT_MIN_MS, awaitMembersMs))
+    const deps = { ...this.#deps, name, files, awaitUntilMs, use: this.#useOf(folder), lastSyncs: this.#lastSyncs }
+    if (!isByDefault || !isMap(folder)) return new TableOnDisk(deps, host)
+    return new DefaultMap(deps, host, () => {
+      setTableAside(this.#deps, folder)
+      if (host.table.seen.isEmpty) this.#warnOfSetAside([folder], 'a process has since run without storing them')
+    })
+  }
+
+  async whenSynced(): Promise<void> {
+    const { clock, health } = this.#deps
+    // It must not poll, because no timer keeps a member's process alive once its sockets are closed.
+    await inTime(clock, Promise.all(this.#lastSyncs), LAST_SYNCS_MS)
+    if (this.#lastSyncs.size === 0) return
+    health.warn(
+      `It has not synced the journals within ${LAST_SYNCS_MS / 1_000} s. A power loss can lose the last changes`,
+    )
+  }
+
+  openedInMemory(name: string): void {
+    const folder = folderNameOf(name)
+    if (attempt(() => this.#deps.fs.stat(path.join(this.#root, folder))) === undefined) return
+    if (isMap(folder)) this.#useOf(folder).markOutdated()
+    const risk = `It has ${name}, but this process opens that with persist: false, so the files miss its changes`
+    this.#deps.health.warn(
+      `${risk}. Remove that option, or delete ${path.join(TABLES, folder)} once all processes have it`,
+    )
+  }
+
+  earlierServerRan(id: MemberId): void {
+    for (const folder of attempt(() => namesIn(this.#deps.fs, this.#root)) ?? [])
+      if (isMap(folder)) this.#useOf(folder).markUnlessUsedSince(startedAtMs(id))
+  }
+
+  /**
+   * The holder calls it when it has read the database. Unless that was last written together with the tables, keys may have been
+   * deleted since, and would come back. `earlierWriter`: see `ScopeHeader`. Throws the errors of the file system.
+   */
+  adopt(areValid: boolean, earlierWriter: MemberId | undefined): void {
+    const { clock, fs, root } = this.#deps
+    this.#timer ??= clock.setTimer(UNUSED_AFTER_MS, () => attempt(() => this.#warnOfUnused()))
+    // Now, so that no process of another user makes it.
+    attempt(() => {
+      if (fs.stat(this.#root) !== undefined) return
+      fs.makeFolder(this.#root)
+      syncFolderNow(fs, root)
+    })
+    if (earlierWriter !== undefined) this.earlierServerRan(earlierWriter)
+    if (areValid) return
+    // The tables that are open here must be stored again.
+    this.#deps.watch.count++
+    const moved = setTablesAside(this.#deps)
+    const why = 'its database was too old, missing, damaged, or written by an earlier release'
+    if (moved.length > 0) this.#warnOfSetAside(moved, why)
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+  }
+
+  #useOf(folder: string): TableUse {
+    return new TableUse(this.#deps, path.join(this.#root, folder))
+  }
+
+  #warnOfSetAside(folders: readonly string[], why: string): void {
+    this.#deps.health.warn(
+      `The stored keys of ${folders.map(nameOf).join(', ')} are set aside in ${OLD_TABLES}, because ${why}. Running members store ` +
+        'theirs again. Otherwise see "Restoring old maps" in lib/docs/backends/disk.md. Those steps can undo deletes',
+    )
+  }
+
+  #warnOfUnused(): void {
+    const { clock, fs, health } = this.#deps
+    const sinceMs = clock.wall() - (UNUSED_AFTER_MS - USED_EVERY_MS)
+    const unused = namesIn(fs, this.#root).filter(folder => (this.#useOf(folder).atMs ?? 0) < sinceMs)
+    const [first] = unused
+    if (first === undefined) return
+    // An application can have a map for each room or day.
+    const more = unused.length > NAMED_MAX ? ` and ${unused.length - NAMED_MAX} more` : ''
+    const names = unused.slice(0, NAMED_MAX).map(nameOf).join(', ') + more
+    const remedy = `Delete the subfolders that are not needed any more, such as ${path.join(TABLES, first)}`
+    health.warn(`It has ${names}, which no process of this host stores. ${remedy}`)
+  }
+}
+
+function isMap(folder: string): boolean {
+  return folder.startsWith('map=')
+}
+
+/** Some file systems ignore the case of letters, or refuse a colon. */
+function folderNameOf(name: string): string {
+  return name.replace(':', '=').replace(/[^\da-z_=-]/g, character => `%${character.charCodeAt(0).toString(16)}`)
+}
+
+function nameOf(folder: string): string {
+  return folder.replace(/%([\da-f]{2})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 16))).replace('=', ':')
+}
