@@ -23,7 +23,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { PostgresProcess } from '../../bench/harness/postgres-process.js'
-import { blocksOf } from '../examples/manual-blocks.js'
+import { blocksOf, codeOf } from '../examples/manual-blocks.js'
 import { until } from '../netns/host.js'
 import { ask, Visitors } from './visitors.js'
 
@@ -31,7 +31,7 @@ const [pm2Program = 'pm2', pattern = ''] = process.argv.slice(2)
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 const SITE = 'http://127.0.0.1:8080/'
 const BATCH = 100
-const LINES = blocksOf(root, 'README.md')[0]!.code
+const LINES = codeOf('readme-change', root)
 const COMMON_JS = blocksOf(root, 'lib/docs/getting-started/express.md').find(({ code }) =>
   code.includes('require('),
 )!.code

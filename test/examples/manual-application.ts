@@ -16,18 +16,18 @@ const COMPILERS = ['typescript', 'ts7']
 const TOKEN = randomUUID()
 /** The blocks in their order. The first has the cluster with `persist`. */
 export const APPLICATION_BLOCKS: readonly string[] = [
-  'development.md js 3',
+  'watch-mode',
   TYPED_SERVER,
-  'rate-limits.md js 1',
-  'logins.md js 4',
-  'logins.md js 8',
-  'logins.md js 9',
-  'caches.md js 1',
-  'caches.md js 4',
-  'socket-io.md js 1',
-  'leaders.md js 1',
-  'monitoring.md js 1',
-  'replacing-redis.md js 1',
+  'express-rate-limit',
+  'list-devices',
+  'password-change',
+  'remember-me',
+  'cache-program',
+  'cache-tokens',
+  'socket-io-adapter',
+  'leader-job',
+  'metrics-route',
+  'recipe-queue',
 ]
 /** What a page repeats so that it runs by itself. A reader has these lines once. */
 const SETUP = /^(const (cluster|sessions|app|server) =|app\.use\(sessions\)|cluster\.drainOnSignal\(\))/
@@ -274,13 +274,13 @@ export async function tryApplication(codeOf: CodeOf): Promise<void> {
   rmSync(FOLDER, { recursive: true, force: true })
   mkdirSync(FOLDER)
   writeFileSync(`${FOLDER}/server.mts`, program + OWN_CODE)
-  writeFileSync(`${FOLDER}/server.test.mts`, codeOf('testing.md js 1'))
+  writeFileSync(`${FOLDER}/server.test.mts`, codeOf('test-route'))
   for (const compiler of COMPILERS) {
     const tsc = `node ../node_modules/${compiler}/bin/tsc`
     outputOf(`rm -f tsconfig.json *.d.mts && ${tsc} --init && ${tsc}`)
   }
   // The application has a folder, which the page's command must unset. Newer releases of Node would also run the sources.
-  const command = replaced(codeOf('testing.md console 1'), '--test', '--test *.test.mjs')
+  const command = replaced(codeOf('test-command'), '--test', '--test *.test.mjs')
   const report = outputOf(
     `export SESSION_DIR=data; cp server.test.mjs second.test.mjs; ${command}\ntest $? = 0 -a ! -e data`,
   )

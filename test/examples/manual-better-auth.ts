@@ -98,7 +98,7 @@ async function tryRateLimit(): Promise<void> {
 }
 
 export async function tryBetterAuth(codeOf: (name: string) => string): Promise<void> {
-  const recipes = codeOf('replacing-redis.md mjs 3') + codeOf('replacing-redis.md mjs 4')
+  const recipes = codeOf('recipe-better-auth-limits') + codeOf('recipe-better-auth-storage')
   writeFileSync('better-auth.mjs', BEFORE + recipes + AFTER)
   const children: ChildProcess[] = []
   const start = async (member: number): Promise<void> => {

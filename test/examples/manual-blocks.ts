@@ -4,21 +4,33 @@ import { filesBelow } from '../helpers/files-below.js'
 
 /** A block of code in a page. */
 export interface Block {
-  /** The page, the language and the number among the page's blocks in that language: `redis.md js 2`. */
+  /** The file name of its page. */
+  readonly page: string
+  /** The comment before it, as in `<!--redis-home-->`. A block that no test asks for needs none, and is called by its page and line. */
   readonly name: string
   readonly language: string
   readonly code: string
 }
 
 /** The blocks of a page, in their order. */
-export function blocksOf(folder: string, page: string): Block[] {
-  const counts: Record<string, number> = {}
-  return [...readFileSync(join(folder, page), 'utf8').matchAll(/^```(\w*)\n(.*?)^```/gms)].map(
-    ([, language = '', code = '']) => {
-      counts[language] = (counts[language] ?? 0) + 1
-      return { name: `${basename(page)} ${language} ${counts[language]}`, language, code }
-    },
+export function blocksOf(folder: string, path: string): Block[] {
+  const text = readFileSync(join(folder, path), 'utf8')
+  const page = basename(path)
+  return [...text.matchAll(/^(?:<!--([\w-]+)-->\n)?```(\w*)\n(.*?)^```/gms)].map(
+    ({ 1: name, 2: language = '', 3: code = '', index }) => ({
+      page,
+      name: name ?? `${page}:${text.slice(0, index).split('\n').length}`,
+      language,
+      code,
+    }),
   )
+}
+
+/** The code of a named block in the README or the manual. `root`: the folder of the package. */
+export function codeOf(name: string, root = '.'): string {
+  const [block, ...others] = [...blocksOf(root, 'README.md'), ...manualBlocks(root)].filter(one => one.name === name)
+  if (block === undefined || others.length > 0) throw new Error(`Exactly one block must have the name ${name}`)
+  return block.code
 }
 
 /** The paths of the manual's pages within `lib/docs`, without the generated ones. */
@@ -46,7 +58,7 @@ export const SCRIPTS: Readonly<Record<string, string>> = {
 }
 
 /** The server that shows how to use the types. */
-export const TYPED_SERVER = 'typescript.md ts 1'
+export const TYPED_SERVER = 'typescript-program'
 
 /** The program of a guide in {@link SCRIPTS}, as TypeScript. */
 export function scriptOf(root: string, page: string): string {

@@ -10,7 +10,7 @@ import ts from 'typescript'
 import { PostgresProcess } from '../../bench/harness/postgres-process.js'
 import { APPLICATION_BLOCKS, tryApplication } from './manual-application.js'
 import { tryBetterAuth } from './manual-better-auth.js'
-import { type Block, blocksOf, manualBlocks, SCRIPTS, scriptOf, TYPED_SERVER } from './manual-blocks.js'
+import { type Block, manualBlocks, codeOf as namedCode, SCRIPTS, scriptOf, TYPED_SERVER } from './manual-blocks.js'
 import { tryHapi } from './manual-hapi.js'
 import { tryClaims, tryFastifyLimit, tryLoginCodes } from './manual-keys.js'
 import { tryLocks } from './manual-locks.js'
@@ -19,8 +19,7 @@ import { tryNestJs, tryQueues } from './manual-nestjs.js'
 const ROOT = 'node_modules/tribeline'
 const allBlocks = manualBlocks(ROOT)
 const blocks = allBlocks.filter(({ name, language }) => /^(js|sh)$/.test(language) || name === TYPED_SERVER)
-const codeOf = (name: string): string =>
-  allBlocks.find(block => block.name === name)?.code ?? assert.fail(`There is no ${name}`)
+const codeOf = (name: string): string => namedCode(name, ROOT)
 
 const APP = "import express from 'express'\nconst app = express()\n"
 const SESSIONS = "import { clusterSession } from 'tribeline/http'\napp.use(clusterSession({ cluster }))\n"
@@ -28,7 +27,7 @@ const VISITS = "app.get('/', (req, res) => res.send('visit ' + (req.session.visi
 const COUNTER = `${VISITS}const server = app.listen(process.env.PORT)\n`
 /** Completes a block that only makes a cluster. */
 const served = (code: string): string => code + APP + SESSIONS + COUNTER
-const SHOP = served(codeOf('discovery.md js 1').replace('secret,', 'secret, name: process.env.NAME, rebalance: {},'))
+const SHOP = served(codeOf('discovery-dns').replace('secret,', 'secret, name: process.env.NAME, rebalance: {},'))
 
 /** How a block is tried. By default it runs as two servers, which must count the same visits. */
 interface Trial {
@@ -55,7 +54,7 @@ const cache = new Keyv({ store: new KeyvTribeline({ cluster, name: 'cache' }) })
 await Promise.all([cache.set('product:7', { name: 'Tea', price: 250 }), cache.set('page:/search?q=green tea', '')])
 await new RateLimiterTribeline({ cluster, prefix: 'login', points: 5, duration: 60 }).block('ann_192.0.2.7', 86_400)
 setInterval(() => cluster.pubsub('events').publish('order.paid', { id: 4711, total: 250 }), 200)`
-const EXPRESS = `${codeOf('discovery.md js 1') + APP}import session, { sessionOf } from 'tribeline/express-session'\n`
+const EXPRESS = `${codeOf('discovery-dns') + APP}import session, { sessionOf } from 'tribeline/express-session'\n`
 /** Completes a block that mounts the middleware. */
 const MOUNTED: Trial = { program: code => EXPRESS + code + COUNTER }
 const LOGINS = `${EXPRESS}app.use(session({ cluster }))\n${COUNTER}`
@@ -67,7 +66,7 @@ const IN_HANDLER: Trial = {
     `${LOGINS}app.get('/try', async (req, res) => {\nawait sessionOf(req).login('ann')\n${code}res.send('done') })`,
   check: () => assert.equal(curl('localhost:8080/try'), 'done'),
 }
-const CHAT: Trial = { program: () => codeOf('express.md js 1') + codeOf('socket-io.md js 1') + LOGIN + LOGOUT }
+const CHAT: Trial = { program: () => codeOf('express-program') + codeOf('socket-io-adapter') + LOGIN + LOGOUT }
 const answers = (path: string, pattern: RegExp) => (): void => assert.match(curl(`localhost:8080${path}`), pattern)
 
 /** Routes that need no login. The visits are counted in a map, because express-openid-connect has no `req.session`. */
@@ -86,75 +85,75 @@ const PRODUCTION = { CLUSTER_DNS: 'shop:4000', SESSION_DIR: 'production', METRIC
 const TLS = { key: 'member.key', cert: 'member.crt', ca: 'ca.crt' }
 
 const TRIALS: Readonly<Record<string, Trial>> = {
-  'security.md sh 1': {
+  certificates: {
     program: code => {
       shell(code)
       return SHOP.replace('secret,', `$& tls: ${JSON.stringify(TLS)},`)
     },
   },
-  'dashboard.md js 1': {
+  'dashboard-express': {
     program: code => `${SHOP}const isAdministrator = () => true\n${code}`,
     check: answers('/admin/api/report', /"web2"/),
   },
-  'dashboard.md js 2': {
+  'dashboard-fastify': {
     program: code =>
-      codeOf('frameworks.md js 1').replace(
+      codeOf('fastify-program').replace(
         'await app.listen',
         `import { adminHandler } from 'tribeline/admin'\n{ const fastify = app, authorize = () => ['read']\n${code}}\nawait app.listen`,
       ),
     check: answers('/admin/api/report', /"members"/),
   },
-  'monitoring.md js 2': { program: code => SHOP + code, check: answers('/own-metrics', /^tribeline_ready/m) },
-  'cli.md sh 1': {
+  'own-metrics': { program: code => SHOP + code, check: answers('/own-metrics', /^tribeline_ready/m) },
+  'cli-examples': {
     program: () => `${SHOP}await cluster.users.login(cluster.sessions.create(), 'ann')`,
     check: code => assert.match(shell(code), /ann/),
   },
-  'on-call.md sh 1': {
+  'on-call-shorthand': {
     program: () => SHOP + ON_CALL,
     check: code => tryOnCall(code.replace('--group shop', '$& --dns shop:4000')),
   },
-  'development.md js 1': {
-    program: () => codeOf('express.md js 1'),
+  'client-script': {
+    program: () => codeOf('express-program'),
     check: code => assert.equal(outputOf(code), 'met\n'),
   },
-  'development.md js 2': { program: () => SHOP, isAlone: true, check: code => assert.equal(outputOf(code), '0\n') },
-  'platforms.md js 1': { program: code => SHOP + code },
-  'disk.md sh 1': { program: () => SHOP, isAlone: true, check: tryBackup },
-  'disk.md sh 2': { program: () => SHOP, isAlone: true, check: tryOldMaps },
-  'disk.md sh 3': {
+  'standalone-script': { program: () => SHOP, isAlone: true, check: code => assert.equal(outputOf(code), '0\n') },
+  'windows-shutdown': { program: code => SHOP + code },
+  'disk-backup': { program: () => SHOP, isAlone: true, check: tryBackup },
+  'restore-maps': { program: () => SHOP, isAlone: true, check: tryOldMaps },
+  'restore-sessions': {
     program: () => SHOP,
     isAlone: true,
     check: code => tryOldSessions("persist: 'old/sessions'", 'tribeline-sessions', code),
   },
-  'disk.md sh 4': {
+  'restore-disk-storage': {
     program: () => SHOP,
     isAlone: true,
     check: code =>
       tryOldSessions(
         "sessions: { storage: diskStorage({ path: 'old/sessions' }) }",
         '.',
-        codeOf('disk.md sh 3') + code,
+        codeOf('restore-sessions') + code,
       ),
   },
-  'express.md js 2': {
+  'express-commonjs': {
     program: code =>
       `${APP}const require = (await import('node:module')).createRequire(import.meta.url)\n${code}${COUNTER}`,
   },
-  'express.md js 3': {
-    program: code => codeOf('express.md js 1') + code,
+  'socket-io-session': {
+    program: code => codeOf('express-program') + code,
     check: () => {
       const connection = connectSocket()
       curl(`-d '42["visit"]' ${connection}`)
       assert.equal(curl(connection), '42["visits",4]')
     },
   },
-  'file-distribution.md js 1': {
+  deployer: {
     check: () =>
-      shell(`${codeOf('file-distribution.md sh 2')}until cmp -s prices.json web2/deployed/prices.json; do sleep 0.2; done
-        ${codeOf('file-distribution.md sh 3')}while [ -e web2/deployed/prices.json ]; do sleep 0.2; done`),
+      shell(`${codeOf('deploy-file')}until cmp -s prices.json web2/deployed/prices.json; do sleep 0.2; done
+        ${codeOf('deploy-removal')}while [ -e web2/deployed/prices.json ]; do sleep 0.2; done`),
   },
-  'frameworks.md js 5': {
-    program: code => codeOf('frameworks.md js 4') + code.replace('const over =', 'socket.end()\nconst over ='),
+  'websocket-session': {
+    program: code => codeOf('http-program') + code.replace('const over =', 'socket.end()\nconst over ='),
     check: () => {
       const headers = [
         'Connection: Upgrade',
@@ -165,31 +164,32 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       assert.match(curl(`${headers.map(header => `-H '${header}'`).join(' ')} localhost:8081 || true`), /visits: 3/)
     },
   },
-  'cookies.md js 1': MOUNTED,
-  'cookies.md js 2': MOUNTED,
-  'cookies.md js 3': MOUNTED,
-  'logins.md js 1': IN_HANDLER,
-  'logins.md js 2': MOUNTED,
-  'logins.md js 3': IN_HANDLER,
-  'logins.md js 5': IN_HANDLER,
-  'logins.md js 7': MOUNTED,
-  'stores.md js 4': {
+  'helper-cookies-off': MOUNTED,
+  'cookie-name': MOUNTED,
+  'passive-requests': MOUNTED,
+  login: IN_HANDLER,
+  'principal-of': MOUNTED,
+  'login-roles': IN_HANDLER,
+  'end-all': IN_HANDLER,
+  'single-sign-on': MOUNTED,
+  'openid-store': {
     beside: `node ${fileURLToPath(new URL('manual-provider.js', import.meta.url))}`,
     program: code => code.replace('app.use(auth(', `${BEFORE_OPENID}$&`) + SLOW_ROUTE,
     path: '/visits',
     check: tryOpenId,
   },
-  'feature-flags.md js 1': {
+  'feature-flags': {
     program: code => {
       const [imports, mount] = SESSIONS.split('\n')
       return `${imports}\n${code.replace("app.get('/',", `${mount}\n${VISITS.replace('/', '/visits')}$&`)}`
     },
     path: '/visits',
     check: () => {
-      for (const { command, shown } of commandsOf('feature-flags.md')) assert.equal(shell(command).trim(), shown.trim())
+      for (const { command, shown } of commandsOf('feature-flags-commands'))
+        assert.equal(shell(command).trim(), shown.trim())
     },
   },
-  'socket-io.md js 1': {
+  'socket-io-adapter': {
     ...CHAT,
     check: () => {
       curl('localhost:8080/login')
@@ -200,7 +200,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       assert.match(curl(connection), /^41/, 'a logout disconnects the socket')
     },
   },
-  'socket-io.md js 2': {
+  'socket-io-emitter': {
     ...CHAT,
     check: code => {
       curl('localhost:8080/login')
@@ -209,7 +209,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       assert.equal(curl(connection), '42["news","Your report is ready"]')
     },
   },
-  'production.md js 1': {
+  'production-program': {
     program: code => `Object.assign(process.env, ${JSON.stringify(PRODUCTION)})\n${code}`,
     check: () => {
       assert.match(curl('localhost:8080/ready'), /"ready":true/)
@@ -225,41 +225,41 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       )
     },
   },
-  'troubleshooting.md js 1': { program: code => SHOP + code },
-  'from-another-store.md js 1': { beside: REDIS, program: code => APP + code + COUNTER },
-  'lifecycle.md js 1': { program: code => SHOP + code, check: answers('/ready', /ready/) },
-  'postgres.md js 2': {
+  'trace-waits': { program: code => SHOP + code },
+  'migrate-store': { beside: REDIS, program: code => APP + code + COUNTER },
+  'ready-and-drain': { program: code => SHOP + code, check: answers('/ready', /ready/) },
+  'postgres-import': {
     program: code =>
-      `${APP}import session from 'express-session'\n${codeOf('postgres.md js 1')
+      `${APP}import session from 'express-session'\n${codeOf('postgres-home')
         .match(/^.*\bpg\b.*\n/gm)
         ?.join('')}${code}${COUNTER}`,
   },
-  'load-balancing.md js 1': { program: code => SHOP + code },
-  'redis.md js 1': { beside: REDIS },
-  'redis.md js 2': {
+  'rebalancer-switch': { program: code => SHOP + code },
+  'redis-home': { beside: REDIS },
+  'redis-import': {
     beside: REDIS,
     program: code =>
       `${APP}import session from 'express-session'\nconst client = (await import('redis')).createClient()\n${code}${COUNTER}`,
   },
-  'session.md js 1': { program: code => SHOP + code },
-  'session-servers.md js 1': { beside: codeOf('session-servers.md sh 1') },
-  'testing.md js 1': {
-    program: () => `${codeOf('express.md js 1')}export { cluster, server }`,
+  'session-outside-request': { program: code => SHOP + code },
+  'session-server-client': { beside: codeOf('session-server') },
+  'test-route': {
+    program: () => `${codeOf('express-program')}export { cluster, server }`,
     isAlone: true,
     check: code => {
       writeFileSync('script.mjs', code)
-      assert.match(shell(codeOf('testing.md console 1').replace('--test', '$& script.mjs')), /pass 1$/m)
+      assert.match(shell(codeOf('test-command').replace('--test', '$& script.mjs')), /pass 1$/m)
     },
   },
-  'testing.md js 2': {
+  'simulated-failures': {
     isAlone: true,
     program: code => code + served("const cluster = await createCluster({ secret, mode: 'standalone' })\n"),
   },
-  'tomcat.md js 1': { path: '/shop' },
-  'tomcat.md js 2': {
+  'tomcat-program': { path: '/shop' },
+  'tomcat-logins': {
     path: '/shop',
     program: code =>
-      codeOf('tomcat.md js 1')
+      codeOf('tomcat-program')
         .replace('tomcatHome }', 'springPrincipal, tomcatHome }')
         .replace(/^const home.*/m, code),
   },
@@ -294,10 +294,10 @@ function connectSocket(): string {
   return connection
 }
 
-/** The commands in the `console` blocks of a page, each with the output that the page shows. */
-function commandsOf(page: string): { command: string; shown: string }[] {
-  return manualBlocks(ROOT)
-    .filter(({ name }) => name.startsWith(`${page} console`))
+/** The commands in `console` blocks, each with the output that is shown. `where`: the name of a block or a page. */
+function commandsOf(where: string): { command: string; shown: string }[] {
+  return allBlocks
+    .filter(({ name, page, language }) => language === 'console' && (name === where || page === where))
     .flatMap(({ code }) => [...code.matchAll(/^\$ (.*)\n([^$]*)/gm)])
     .map(([, command = '', shown = '']) => ({ command, shown }))
 }
@@ -341,7 +341,7 @@ function tryTokens(): void {
     for (let page = 0; page < 63_000; page++) await pages.set('page:' + page, 'x'.repeat(1_000), 600_000)
     console.log(await pages.get('token'), await tokens.get('token'))
     await cluster.leave()`
-  const recipe = codeOf('caches.md js 1').replace("group: 'shop',", "$& persist: 'tokens',") + codeOf('caches.md js 4')
+  const recipe = codeOf('cache-program').replace("group: 'shop',", "$& persist: 'tokens',") + codeOf('cache-tokens')
   writeFileSync('script.mjs', recipe + flood)
   assert.match(shell('node --max-old-space-size=128 script.mjs 2>&1'), /TRIBELINE_EVICTING.*^undefined kept$/ms)
   console.log('PASS tokens in a flood of keys')
@@ -400,11 +400,11 @@ function tryOldMaps(code: string): void {
 
 /** Deno has no TLS-PSK, so the program needs certificates there, and the commands need them too. */
 function tryReadmeOnDeno(): void {
-  shell(codeOf('security.md sh 1'))
+  shell(codeOf('certificates'))
   const flags = Object.entries(TLS)
     .map(([name, path]) => `--tls-${name} ${path}`)
     .join(' ')
-  writeFileSync('server.mjs', blocksOf(ROOT, 'README.md')[3]?.code ?? '')
+  writeFileSync('server.mjs', codeOf('readme-program'))
   const refused = shell(`CLUSTER_SECRET=${randomUUID()} deno run -A server.mjs 2>&1 || true`)
   assert.match(refused, /Option tls must be given in Deno.*use `tls` here/)
   tryReadme(code =>
@@ -416,10 +416,8 @@ function tryReadmeOnDeno(): void {
 }
 
 function tryReadme(adapted: (code: string) => string = String): void {
-  // The README's first block is not run here, because it is an excerpt.
-  const [, , , program, ...rest] = blocksOf(ROOT, 'README.md')
-  writeFileSync('server.mjs', adapted(program?.code ?? ''))
-  const script = rest.map(({ code }) => adapted(code)).join('')
+  writeFileSync('server.mjs', adapted(codeOf('readme-program')))
+  const script = ['readme-start', 'readme-kill', 'readme-commands'].map(name => adapted(codeOf(name))).join('')
   // `wait` fails if SIGTERM has killed the server, in place of a drain.
   const output = shell(`${script}wait $second`)
   assert.deepEqual(output.match(/^node\d: visit \d$/gm), script.match(/node\d: visit \d$/gm) ?? 'some visits')
@@ -474,6 +472,8 @@ function tryScript(page: string): void {
 if (process.argv[2] === 'readme') tryReadme()
 else if (process.argv[2] === 'deno') tryReadmeOnDeno()
 else {
+  // A trial must not end unnoticed when its block is deleted.
+  for (const name of Object.keys(TRIALS)) codeOf(name)
   const isChosen = (name: string): boolean => name.includes(process.argv[2] ?? '')
   Object.assign(process.env, { CLUSTER_SECRET: randomUUID(), SESSION_SECRET: randomUUID() })
   Object.assign(process.env, {
@@ -486,25 +486,24 @@ else {
   process.env.DATABASE_URL = `postgres://postgres@127.0.0.1:${postgres.port}/postgres`
   mkdirSync('conf')
   writeFileSync('conf/server.xml', SERVER_XML)
-  shell(codeOf('file-distribution.md sh 1'))
+  shell(codeOf('deploy-keys'))
   if (isChosen('application')) await tryApplication(codeOf)
-  const recipe = (block: string): string => codeOf(`replacing-redis.md ${block}`)
-  if (isChosen('recipe login codes')) await tryLoginCodes(recipe('mjs 1'))
-  if (isChosen('recipe queues')) await tryQueues(recipe('js 1'), recipe('ts 1'))
-  if (isChosen('recipe nestjs')) await tryNestJs(recipe('ts 2') + recipe('ts 3'))
-  if (isChosen('recipe fastify')) await tryFastifyLimit(recipe('mjs 2'))
+  if (isChosen('recipe login codes')) await tryLoginCodes(codeOf('recipe-login-codes'))
+  if (isChosen('recipe queues')) await tryQueues(codeOf('recipe-queue'), codeOf('recipe-nestjs-queue'))
+  if (isChosen('recipe nestjs')) await tryNestJs(codeOf('recipe-nestjs-throttler') + codeOf('recipe-nestjs-cache'))
+  if (isChosen('recipe fastify')) await tryFastifyLimit(codeOf('recipe-fastify-limit'))
   if (isChosen('recipe better-auth')) await tryBetterAuth(codeOf)
-  if (isChosen('recipe hapi')) await tryHapi(recipe('mjs 5'))
-  if (isChosen('recipe locks')) await tryLocks(recipe('mjs 6'), postgres)
-  if (isChosen('recipe claims')) await tryClaims(recipe('mjs 7'))
+  if (isChosen('recipe hapi')) await tryHapi(codeOf('recipe-hapi'))
+  if (isChosen('recipe locks')) await tryLocks(codeOf('recipe-locks'), postgres)
+  if (isChosen('recipe claims')) await tryClaims(codeOf('recipe-claims'))
   if (isChosen('tokens')) tryTokens()
   for (const page of Object.keys(SCRIPTS).filter(isChosen)) tryScript(page)
-  for (const block of blocks.filter(({ name }) => isChosen(name))) {
+  for (const block of blocks.filter(({ name, page }) => isChosen(name) || isChosen(page))) {
     const isPart =
       (APPLICATION_BLOCKS.includes(block.name) && !(block.name in TRIALS)) ||
-      block.name.startsWith('file-distribution.md sh') ||
+      block.name.startsWith('deploy-') ||
       Object.values(TRIALS).some(({ beside }) => beside === block.code)
-    if (!isPart && !(block.name.split(' ')[0]! in SCRIPTS)) await tryBlock(block)
+    if (!isPart && (block.name in TRIALS || !(block.page in SCRIPTS))) await tryBlock(block)
   }
   await postgres.stop()
 }

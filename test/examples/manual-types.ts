@@ -26,7 +26,7 @@ for (const name of readdirSync('node_modules'))
 const programs = new Map<string, string>()
 for (const { name, language, code } of [...blocksOf(installed, 'README.md'), ...manualBlocks(installed)])
   if (/^[jt]s$/.test(language))
-    programs.set(`${name.replaceAll(' ', '-')}.${code.includes('require(') ? 'c' : 'm'}${language}`, code)
+    programs.set(`${name.replace(':', '-')}.${code.includes('require(') ? 'c' : 'm'}${language}`, code)
 for (const file of readdirSync(join(installed, 'examples')).filter(file => file.endsWith('.mjs')))
   programs.set(file, readFileSync(join(installed, 'examples', file), 'utf8'))
 // The text names members too, as in `cluster.users.join(session, id)`.

@@ -1,14 +1,14 @@
 /**
  * Installs the package as the README says, and runs the blocks of all pages. They use the default ports and multicast, so they get
  * a network namespace of their own. Their processes end with it. With the argument `readme`, only the README's blocks run, and with
- * `deno` its program runs on Deno. Any other argument chooses the trials whose names contain it, such as `logins.md` or `recipe`.
+ * `deno` its program runs on Deno. Any other argument chooses the trials whose names or pages contain it, such as `logins.md` or `recipe`.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { blocksOf } from './manual-blocks.js'
+import { codeOf } from './manual-blocks.js'
 
 const ISOLATED = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
 const ADDRESS = '10.99.0.1'
@@ -57,9 +57,8 @@ function checkLinks(root: string): void {
 
 function main(folder: string): void {
   const [clone, shop] = [join(folder, 'tribeline'), join(folder, 'shop')]
-  const [, commands, install] = blocksOf('.', 'README.md')
   // The demo and the tests are not run here, because they are steps of their own in `.ci/run`.
-  assert.equal(commands?.code, 'npm ci && npm run demo\nnpm cit # short for: npm ci && npm test\n')
+  assert.equal(codeOf('readme-demo'), 'npm ci && npm run demo\nnpm cit # short for: npm ci && npm test\n')
   // The copy includes `dist`, which `npm ci` would have built.
   cpSync('.', clone, { recursive: true, filter: path => !/(^|\/)(node_modules|\.git)$/.test(path) })
   // Through a symbolic link, the compiler would find the packages at new paths, and check all files again.
@@ -70,7 +69,7 @@ function main(folder: string): void {
     npm_config_update_notifier: 'false',
     npm_config_loglevel: 'error',
   }
-  const script = `${mount}\n${install?.code ?? 'false'}`
+  const script = `${mount}\n${codeOf('readme-install')}`
   execFileSync('unshare', ['--mount', 'bash', '-ec', script, resolve('node_modules')], { cwd: clone, env })
   checkLinks(join(shop, 'node_modules/tribeline'))
   writeFileSync(join(shop, 'hosts'), `127.0.0.1 localhost cache\n${ADDRESS} shop sessions\n`)

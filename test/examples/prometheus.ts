@@ -12,7 +12,7 @@ import express from 'express'
 import { AdminService, adminHandler, metricsText } from '../../lib/admin/index.js'
 import type { Cluster } from '../../lib/index.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
-import { blocksOf } from './manual-blocks.js'
+import { codeOf } from './manual-blocks.js'
 
 const RULES = 'examples/prometheus/alerts.yml'
 
@@ -21,9 +21,6 @@ function promtool(args: readonly string[], input = ''): void {
   console.log(`PASS promtool ${args.join(' ')}`)
 }
 
-const codeOf = (page: string, name: string): string =>
-  blocksOf('lib/docs/operations', page).find(block => block.name === `${page} ${name}`)!.code
-
 /** Serves the manual's endpoints, with a registry of each format. Resolves with the address. */
 async function serveRecipes(cluster: Cluster): Promise<string> {
   const { Counter, Registry } = await import('prom-client')
@@ -31,7 +28,7 @@ async function serveRecipes(cluster: Cluster): Promise<string> {
   const authorize = ({ headers }: IncomingMessage) =>
     headers.authorization === 'Bearer token' ? ['read' as const] : []
   app.get('/metrics', adminHandler(cluster, { authorize }))
-  const recipe = codeOf('monitoring.md', 'js 2').replace(/^import .*/gm, '')
+  const recipe = codeOf('own-metrics').replace(/^import .*/gm, '')
   const formats = { text: Registry.PROMETHEUS_CONTENT_TYPE, open: Registry.OPENMETRICS_CONTENT_TYPE }
   for (const [format, type] of Object.entries(formats)) {
     const register = new Registry()
@@ -52,7 +49,7 @@ async function scrapeRecipes(cluster: Cluster): Promise<void> {
   const jobs = ['text', 'open'].map(
     job => `  - { job_name: ${job}, metrics_path: /${job}/own-metrics, static_configs: [targets: ['${target}']] }\n`,
   )
-  const config = codeOf('production.md', 'yaml 1').replace('shop.internal:8080', target) + jobs.join('')
+  const config = codeOf('prometheus-config').replace('shop.internal:8080', target) + jobs.join('')
   const cwd = mkdtempSync(`${tmpdir()}/prometheus-`)
   writeFileSync(`${cwd}/metrics-token`, 'token\n')
   writeFileSync(`${cwd}/prometheus.yml`, `${config}global: { scrape_interval: 2s }\n`)
