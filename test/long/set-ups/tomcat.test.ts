@@ -47,6 +47,6 @@ const onSimulatedTime: Register = (title, body) =>
 for (const adapter of adapters) adapterSuite(onSimulatedTime, adapter, place)
 
 test('each unmet case is in a suite, and its reason is in the manual', t => {
-  const manual = readFileSync('lib/docs/concepts/guarantees.md', 'utf8')
+  const manual = readFileSync('lib/docs/tomcat.md', 'utf8')
   for (const [name, reason] of Object.entries(UNMET)) t.true(cases.has(name) && manual.includes(reason), name)
 })
