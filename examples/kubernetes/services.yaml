@@ -9,7 +9,7 @@
 #
 # The image is that of ../compose.yaml. Push it to your registry, and change `image`.
 #
-# Tested: these files under a real control plane, with processes in place of containers. See lib/docs/operations/platforms.md.
+# Tested: these files under a real control plane, with processes in place of containers. See lib/docs/reference/versions.md.
 
 # The servers find each other by this name. It leads to the addresses of all pods.
 apiVersion: v1
