@@ -9,12 +9,14 @@ test('a host that left first waits a minute, also across a restart, and then ser
   await hosts.started('m1')
   const problems = async (): Promise<string> =>
     (await hosts.done(AdminService.of(hosts.sim.node('m1')).report())).problems.join('\n')
+  const sinceMs = hosts.sim.sim.now
   hosts.sim.start('a1')
   await hosts.sim.run(35_000)
   t.is(hosts.sim.member('a1').node, undefined)
   t.regex(await problems(), /has not started: it waits for \S+, which kept serving after this host had left/)
   hosts.sim.crash('a1')
-  t.like({ seconds: Math.floor((await secondsToStart(hosts, ['a1'])) / 5) * 5 }, { seconds: 25 })
+  await secondsToStart(hosts, ['a1'])
+  t.like({ seconds: Math.floor((hosts.sim.sim.now - sinceMs) / 5_000) * 5 }, { seconds: 60 })
   t.deepEqual(served(hosts, 'a1', [...ended, ...live]), [])
   t.is(hosts.codes('a1').get('code'), 1)
   t.regex(await problems(), /has a problem with its disk: Its sessions are set aside, because \S+ kept serving/)
