@@ -57,25 +57,20 @@ export class FieldReader {
   }
 
   uint32(): number {
-    this.#expect(0)
+    if (this.#wire !== 0) throw wrongType()
     return this.#varint32()
   }
 
   /** A whole number up to 2^53 - 1. */
   uint53(): number {
-    this.#expect(0)
-    let byte = this.#byte()
-    if (byte < 128) return byte
-    let value = byte & 127
-    let scale = 128
-    for (let n = 1; n < 8; n++) {
-      byte = this.#byte()
+    if (this.#wire !== 0) throw wrongType()
+    let value = 0
+    for (let scale = 1; scale < 2 ** 56; scale *= 128) {
+      if (this.#at >= this.#length) throw cutOff()
+      const byte = this.#bytes[this.#at++]!
       value += (byte & 127) * scale
-      if (byte < 128) {
-        if (value > Number.MAX_SAFE_INTEGER) break
-        return value
-      }
-      scale *= 128
+      if (byte < 128 && value <= Number.MAX_SAFE_INTEGER) return value
+      if (byte < 128) break
     }
     throw new ProtocolError('A number is too large')
   }
@@ -156,39 +151,37 @@ export class FieldReader {
   }
 
   #lengthOf(): number {
-    this.#expect(2)
+    if (this.#wire !== 2) throw wrongType()
     const length = this.#varint32()
     if (length > this.#length - this.#at) throw new ProtocolError('A length exceeds the message')
     return length
   }
 
-  #expect(wire: number): void {
-    if (this.#wire !== wire) throw new ProtocolError('A field has the wrong type')
-  }
-
   /** If the number is longer, only its lower 32 bits count, as in protobuf. */
   #varint32(): number {
-    let byte = this.#byte()
-    if (byte < 128) return byte
-    let value = byte & 127
-    for (let shift = 7; shift < 70; shift += 7) {
-      byte = this.#byte()
+    let value = 0
+    for (let shift = 0; shift < 70; shift += 7) {
+      if (this.#at >= this.#length) throw cutOff()
+      const byte = this.#bytes[this.#at++]!
       if (shift < 32) value |= (byte & 127) << shift
       if (byte < 128) return value >>> 0
     }
     throw new ProtocolError('A number does not end')
   }
 
-  #byte(): number {
-    if (this.#at >= this.#length) throw new ProtocolError('The message is cut off')
-    return this.#bytes[this.#at++] as number
-  }
-
   /** Moves on by `count` bytes. Returns the old place. */
   #advance(count: number): number {
     const at = this.#at
-    if (count > this.#length - at) throw new ProtocolError('The message is cut off')
+    if (count > this.#length - at) throw cutOff()
     this.#at = at + count
     return at
   }
+}
+
+function cutOff(): ProtocolError {
+  return new ProtocolError('The message is cut off')
+}
+
+function wrongType(): ProtocolError {
+  return new ProtocolError('A field has the wrong type')
 }

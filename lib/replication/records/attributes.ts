@@ -16,7 +16,7 @@ interface HeldAttribute extends AttributeState {
   readonly stamp: Stamp
   value: Uint8Array | undefined
   /** The attribute's part of the record's hash. Made when needed, so that only the last of many writes is hashed. */
-  mix: Hash64 | undefined
+  mix: Hash64 | 'included' | undefined
 }
 
 /**

@@ -41,11 +41,16 @@ test('a record is equal after packing and unpacking', t => {
     const peeked = table.peek(it.key)!
     t.deepEqual(table.hash(it.key), it.hash)
     t.is(canonicalRecord(peeked), canonicalRecord(it))
-    const { used: _, place: _place, ...was } = it
     const unpacked = table.get(it.key)!
-    t.deepEqual(unpacked.hash, it.hash)
-    const { used: __, place: __place, ...is } = unpacked
-    t.deepEqual(is, was)
+    const fieldsOf = ({ used: _, place: _place, attributes, ...rest }: ReplicaRecord): object => ({
+      ...rest,
+      cells: attributes.cells.map(({ name, stamp, value }) => ({ name, stamp, value })),
+    })
+    t.deepEqual([unpacked.hash, fieldsOf(unpacked)], [it.hash, fieldsOf(it)])
+    const stamp = { wallMs: 2e12, counter: 0, origin: ORIGIN, seq: 99 }
+    const later = { ...it.snapshot(2), attributes: ['a', 'new'].map(name => [name, { stamp }] as const) }
+    for (const one of [it, unpacked]) one.join(later, 2)
+    t.deepEqual(unpacked.hash, it.hash, 'after a write')
   }
   t.is(table.size, 4)
 })
