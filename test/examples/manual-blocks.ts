@@ -50,7 +50,6 @@ export const SCRIPTS: Readonly<Record<string, string>> = {
   'channel.md': 'await Promise.all([one.stop(), two.stop()])',
   'interceptors.md': '',
   'leaders.md': '',
-  'merge-functions.md': '',
   'presence.md': 'await cluster.leave()',
   'pubsub.md': 'await cluster.leave()',
   'rate-limits.md': 'await cluster.leave()',
@@ -62,6 +61,8 @@ export const TYPED_SERVER = 'typescript-program'
 
 /** The program of a guide in {@link SCRIPTS}, as TypeScript. */
 export function scriptOf(root: string, page: string): string {
-  const blocks = blocksOf(join(root, 'lib/docs/guides'), page).filter(({ language }) => /^[jt]s$/.test(language))
+  // The feature flags are a server of their own.
+  const isPart = ({ name, language }: Block): boolean => /^[jt]s$/.test(language) && name !== 'feature-flags'
+  const blocks = blocksOf(join(root, 'lib/docs/guides'), page).filter(isPart)
   return blocks.map(({ code }) => code).join('') + SCRIPTS[page]
 }

@@ -46,7 +46,7 @@ const SERVER_XML = `<Server><Service><Engine name="Catalina" defaultHost="localh
 <Cluster className="org.apache.catalina.ha.tcp.SimpleTcpCluster" channelSendOptions="6"/><Host name="localhost"/>
 </Engine></Service></Server>`
 const REDIS = "redis-server --bind 127.0.0.1 --save ''"
-/** What the commands of `on-call.md` find. */
+/** What the commands of `cli.md` find. */
 const ON_CALL = `import Keyv from 'keyv'
 import { KeyvTribeline } from 'tribeline/keyv'
 import { RateLimiterTribeline } from 'tribeline/rate-limiter-flexible'
@@ -305,7 +305,7 @@ function commandsOf(where: string): { command: string; shown: string }[] {
 /** Runs each command of the page. Its output must begin like the one shown, apart from numbers and spaces. */
 function tryOnCall(shorthand: string): void {
   const shape = (text: string): string => (text.trim().split('\n')[0] ?? '').replace(/[\d,]+ (\w+?)s?\b|\s+/g, '$1')
-  for (const { command, shown } of commandsOf('on-call.md')) {
+  for (const { command, shown } of commandsOf('cli.md')) {
     const isEndless = command.includes('subscribe')
     const output = shell(
       `${shorthand}{ ${command}; } ${isEndless ? '| head -n 1' : command.includes('status') ? '|| true' : ''}`,
@@ -417,13 +417,14 @@ function tryReadmeOnDeno(): void {
 
 function tryReadme(adapted: (code: string) => string = String): void {
   writeFileSync('server.mjs', adapted(codeOf('readme-program')))
-  const script = ['readme-start', 'readme-kill', 'readme-commands'].map(name => adapted(codeOf(name))).join('')
+  const script = adapted(`${codeOf('readme-start')}npx --no tribeline doctor --group shop\n${codeOf('readme-kill')}`)
   // `wait` fails if SIGTERM has killed the server, in place of a drain.
-  const output = shell(`${script}wait $second`)
+  const output = shell(`exec 2>&1\n${script}wait $second`)
   assert.deepEqual(output.match(/^node\d: visit \d$/gm), script.match(/node\d: visit \d$/gm) ?? 'some visits')
   assert.match(output, /^node1 +\S.*\nnode2 +\S/m, '`status` shows both servers')
-  assert.match(output, /^node1: hello ann$.* ann .*\b1 session\b/ms, '`sessions` and `logout` find the login')
   assert.doesNotMatch(output, /There is no multicast/, '`doctor` hears its own heartbeat')
+  assert.match(output, /^bye$/m)
+  assert.doesNotMatch(output, /TRIBELINE_DATA_LOST/)
   console.log('PASS README.md')
 }
 
@@ -462,11 +463,10 @@ async function tryBlock({ name, code }: Block): Promise<void> {
 }
 
 /** A comment after `console.log` says what it prints. */
-function tryScript(page: string): void {
-  const code = scriptOf(ROOT, page)
+function tryScript(name: string, code: string): void {
   const expected = [...code.matchAll(/console\.log.* \/\/ (.*\n)/g)].map(([, line]) => line)
-  assert.equal(outputOf(transpiled(code)), expected.join(''), page)
-  console.log(`PASS ${page}`)
+  assert.equal(outputOf(transpiled(code)), expected.join(''), name)
+  console.log(`PASS ${name}`)
 }
 
 if (process.argv[2] === 'readme') tryReadme()
@@ -497,7 +497,8 @@ else {
   if (isChosen('recipe locks')) await tryLocks(codeOf('recipe-locks'), postgres)
   if (isChosen('recipe claims')) await tryClaims(codeOf('recipe-claims'))
   if (isChosen('tokens')) tryTokens()
-  for (const page of Object.keys(SCRIPTS).filter(isChosen)) tryScript(page)
+  for (const page of Object.keys(SCRIPTS).filter(isChosen)) tryScript(page, scriptOf(ROOT, page))
+  if (isChosen('merge-function')) tryScript('merge-function', codeOf('merge-function'))
   for (const block of blocks.filter(({ name, page }) => isChosen(name) || isChosen(page))) {
     const isPart =
       (APPLICATION_BLOCKS.includes(block.name) && !(block.name in TRIALS)) ||

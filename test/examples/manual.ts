@@ -58,7 +58,7 @@ function checkLinks(root: string): void {
 function main(folder: string): void {
   const [clone, shop] = [join(folder, 'tribeline'), join(folder, 'shop')]
   // The demo and the tests are not run here, because they are steps of their own in `.ci/run`.
-  assert.equal(codeOf('readme-demo'), 'npm ci && npm run demo\nnpm cit # short for: npm ci && npm test\n')
+  assert.equal(codeOf('readme-demo'), 'npm ci && npm run demo\nnpm test\n')
   // The copy includes `dist`, which `npm ci` would have built.
   cpSync('.', clone, { recursive: true, filter: path => !/(^|\/)(node_modules|\.git)$/.test(path) })
   // Through a symbolic link, the compiler would find the packages at new paths, and check all files again.

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import test from 'ava'
-import { manualBlocks, SCRIPTS, scriptOf, TYPED_SERVER } from '../../examples/manual-blocks.js'
+import { codeOf, SCRIPTS, scriptOf, TYPED_SERVER } from '../../examples/manual-blocks.js'
 
 const BEFORE_ROUTE = `import express from 'express'
 import { sharedCluster } from 'tribeline'
@@ -15,8 +15,9 @@ test('the examples of the guides compile in strict TypeScript', t => {
   const folder = mkdtempSync('dist/guides-')
   t.teardown(() => rmSync(folder, { recursive: true }))
   for (const page of Object.keys(SCRIPTS)) writeFileSync(`${folder}/${page}.mts`, scriptOf('.', page))
-  writeFileSync(`${folder}/server.mts`, manualBlocks('.').find(({ name }) => name === TYPED_SERVER)!.code)
-  const route = manualBlocks('.').find(({ code }) => code.includes('if (req.body.remember)'))!.code
+  writeFileSync(`${folder}/server.mts`, codeOf(TYPED_SERVER))
+  writeFileSync(`${folder}/merge.mts`, codeOf('merge-function'))
+  const route = codeOf('remember-me')
   for (const file of ['login.mts', 'login.cts']) writeFileSync(`${folder}/${file}`, BEFORE_ROUTE + route)
   const compilerOptions = {
     strict: true,

@@ -2,7 +2,7 @@ import { isOverdue } from '../../../lib/sessions/session/session-numbers.js'
 import type { Pace } from '../pace.js'
 import { type Checker, Violation } from '../world.js'
 
-/** For how long after its last access a session may be served, if its news is late `hops` times. See `lib/docs/concepts/guarantees.md`. */
+/** For how long after its last access a session may be served, if its news is late `hops` times. See `lib/replication/README.md`. */
 export function servedAtMostMs(timeoutMs: number, hops = 1): number {
   return timeoutMs + Math.min(60_000, timeoutMs / 20) + hops * Math.min(10_000, timeoutMs)
 }
