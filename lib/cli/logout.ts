@@ -8,7 +8,7 @@ import { jsonOf, printable, type Terminal } from './terminal.js'
 
 const FLAGS = {
   ...CONNECTION_FLAGS,
-  session: { about: 'Ends only the session with this ID' },
+  session: { about: 'Ends the session with this ID, and its single sign-on' },
   all: { about: 'Ends the sessions of all users and visitors. Needs --yes' },
   yes: { about: 'Confirms --all' },
   json: { about: 'Prints the result as JSON' },

@@ -142,11 +142,6 @@ export class RecordPacker {
   }
 }
 
-/** Packs a record without its age. */
-export function packRecord(record: Packable): Buffer {
-  return bytesOf(new RecordPacker(record))
-}
-
 /** Packs a snapshot of a record with its age. */
 export function packSnapshot({ attributes, ageMs, ...record }: RecordSnapshot): Buffer {
   const cells = attributes.map(([name, state]) => ({ name, ...state }))

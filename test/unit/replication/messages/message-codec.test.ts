@@ -11,8 +11,8 @@ import type { ReplicationMessage } from '../../../../lib/replication/messages/me
 import type { Delta, DeltaKind, RecordSnapshot } from '../../../../lib/replication/model/delta.js'
 import { BUCKETS } from '../../../../lib/replication/records/bucket-index.js'
 import { PackedRecord } from '../../../../lib/replication/records/packed-record.js'
-import { packRecord } from '../../../../lib/replication/records/record-packer.js'
 import { sameBytes } from '../../../../lib/sessions/session/session-delta.js'
+import { packRecord } from '../../../helpers/pack-record.js'
 
 const A = '00112233445566778899aabbccddeeff'
 const B = 'ffeeddccbbaa99887766554433221100'

@@ -10,9 +10,10 @@ import { compareAccess, dotText, NEVER } from '../../../../lib/replication/model
 import { bucketOf } from '../../../../lib/replication/records/bucket-index.js'
 import { PackedRecord } from '../../../../lib/replication/records/packed-record.js'
 import { ReplicaRecord } from '../../../../lib/replication/records/record.js'
-import { LooseRecord, packRecord } from '../../../../lib/replication/records/record-packer.js'
+import { LooseRecord } from '../../../../lib/replication/records/record-packer.js'
 import { packedValue } from '../../../../lib/replication/records/record-reader.js'
 import { equal } from '../../../helpers/equal.js'
+import { packRecord } from '../../../helpers/pack-record.js'
 
 const A = '00112233445566778899aabbccddeeff'
 const B = 'ffeeddccbbaa99887766554433221100'

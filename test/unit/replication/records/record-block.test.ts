@@ -6,9 +6,9 @@ import { NEVER } from '../../../../lib/replication/model/stamp.js'
 import { bucketOf } from '../../../../lib/replication/records/bucket-index.js'
 import { PackedRecord } from '../../../../lib/replication/records/packed-record.js'
 import { noteAccess, ReplicaRecord } from '../../../../lib/replication/records/record.js'
-import { packRecord } from '../../../../lib/replication/records/record-packer.js'
 import { RecordTable } from '../../../../lib/replication/records/record-table.js'
 import { TableMemory } from '../../../../lib/replication/records/table-memory.js'
+import { packRecord } from '../../../helpers/pack-record.js'
 
 const ORIGINS = ['0a'.repeat(16), 'f1'.repeat(16)]
 const NAMES = ['a', 'b', 'ü']
