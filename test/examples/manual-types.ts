@@ -43,7 +43,9 @@ const compilerOptions = {
   types: ['node'],
   experimentalDecorators: true,
 }
-writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
+// @fastify/session declares `request.session` too, and the first declaration wins.
+const config = { compilerOptions, files: ['session-types.mts'], include: ['*'] }
+writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(config))
 
 const { stdout, stderr } = spawnSync(process.execPath, [resolve('node_modules/ts7/bin/tsc')], {
   cwd: project,

@@ -201,7 +201,8 @@ function waitsFor(returning: Returning): string {
   const names = namesOf(returning)
   if (!returning.hasLeftFirst)
     return `${names}, which may have run since this folder was last written (option awaitMembersMs)`
-  const remedy = 'Start that host, or after a minute this one serves without its stored sessions'
+  const remedy =
+    'Start that host, or run tribeline doctor if it is running. After a minute, this one serves without its stored sessions'
   return `${names}, which kept serving after this host had left. ${remedy}`
 }
 
