@@ -40,6 +40,16 @@ for (const count of [3, 200]) {
   })
 }
 
+test('the revocation of endAll does not queue behind the ends of very many sessions', async t => {
+  const { group, users, sent } = await groupWith(1_000)
+  t.like(await settled(group, users.endAll('ann')), { outcome: 'met', sessions: 1_000 })
+  for (const name of NAMES) t.is(group.node(name).users.count('ann'), 0)
+  t.is(
+    sent.filter(({ topic }) => topic === '~sessions').findIndex(({ ack }) => ack === 'applied'),
+    256,
+  )
+})
+
 test('a logout sends its write and one notice', async t => {
   const { group, users, sent } = await groupWith(1)
   t.like(await settled(group, users.logout(users.sessions('ann')[0]!)!), { outcome: 'met' })

@@ -37,6 +37,8 @@ const PAGE_MS = 200
 const STEP_IDS = 32
 /** If more scans are unfinished, the oldest one fails. */
 const OPEN_MAX = 64
+/** How many sessions end ahead of a revocation. It would time out behind thousands. */
+const AHEAD_MAX = 256
 
 interface LocalIndexDeps {
   readonly clock: Clock
@@ -108,7 +110,7 @@ export class LocalIndex implements SessionIndex {
   revoke(principal: string, except: SparedSession | undefined, send: WriteOptions): void {
     const { records, store } = this.#deps
     // These ends go first, or the other owners would make them too. The revocation ends a sign-on with its sessions.
-    for (const key of records.sessions.keys(principal))
+    for (const key of records.sessions.keys(principal).slice(0, AHEAD_MAX))
       if (key !== except?.key && records.linked.text(key) === undefined && this.#isInSync(key))
         store.invalidate(key, undefined, invalidationWrites('forced'))
     // Other members may not have the spared session, but they know its sign-on.

@@ -68,6 +68,7 @@ export const SMALL_LIMITS: Readonly<Record<string, SmallValues>> = {
   'sessions/session/plain-values': { CACHED_BYTES_MAX: [100] },
   'sessions/session/session-delta': { COMPARED_MAX: [1] },
   'sessions/session/write-token': { ORIGINS_MAX: [1] },
+  'sessions/users/local-index': { AHEAD_MAX: [1] },
   'sessions/users/login-limits': { BATCH_MAX: [1, 2] },
 
   'storage/disk/disk-scope': { WRITE_BYTES: [200], WRITE_RECORDS: [1, 3] },

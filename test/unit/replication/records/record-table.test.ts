@@ -77,6 +77,19 @@ test('passivated records have the values of a plain Map, however they are replac
   )
 })
 
+test('a passivated record gets the hash of what its disk has, so that a repair can find an outdated one', t => {
+  const table = new RecordTable(0)
+  const it = record(1, Uint8Array.of(1))
+  table.set(it.key, it)
+  const [older, hash] = [Buffer.from(table.outgoing(it.key, 0)!.bytes), it.hash]
+  const stamp = { wallMs: 2e12, counter: 0, origin: ORIGIN, seq: 99 }
+  it.join({ ...it.snapshot(2), attributes: [['a', { stamp }]] }, 2)
+  table.passivate(it.key)
+  table.read = () => new PackedRecord(older, 0)
+  t.notDeepEqual(table.hash(it.key), hash)
+  t.deepEqual(table.get(it.key)!.hash, hash)
+})
+
 test('a record in use stays the same object', t => {
   const table = new RecordTable(20)
   const first = record(1, Buffer.from('x'))
