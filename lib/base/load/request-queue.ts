@@ -58,7 +58,7 @@ interface Turn {
   otherMs?: number
   arrived: number
   served: number
-  /** See {@link RequestQueue.beforeNextRead}. Undefined if sockets are read again before the first request is released. */
+  /** The pauses that can wait until sockets are read again. Undefined if that happens before the first request is released. */
   readonly pauses: (() => void)[] | undefined
 }
 

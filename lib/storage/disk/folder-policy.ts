@@ -20,7 +20,7 @@ export interface FolderPolicy {
   readonly startWaitMs: number
   /** What to report if an unexpected process has the lock. */
   readonly lockedByStranger: string
-  /** See {@link ScopeHeader}. With journals, a member that stops may leave its last changes to the process with the lock. */
+  /** Whether the folder has journals. Then a member that stops may leave its last changes to the process with the lock. */
   readonly hasJournals: boolean
   readonly image?: ImageFile
   /** Whether another process is known to have the lock, and to write for this one. */
