@@ -76,7 +76,7 @@ for (const flags of [[], ['--no-experimental-require-module']]) {
   test(`the file in a stack trace is named after the part of the library that threw, with flags [${flags}]`, async t => {
     const code = `require('${packageName}/disk').diskStorage({ path: 7 })`
     const { stderr } = await t.throwsAsync<Error & { stderr: string }>(run('commonjs', code, flags))
-    t.regex(stderr, /at .*dist\/(esm|cjs)\/backends-embedded-disk[\w-]*\.c?js:/)
+    t.regex(stderr, /at .*dist\/(esm|cjs)\/storage-disk[\w-]*\.c?js:/)
     t.deepEqual(
       ['esm', 'cjs']
         .flatMap(folder => readdirSync(`dist/${folder}`))
