@@ -31,7 +31,9 @@ async function historyWith(stallMs: number, seed: number): Promise<string[]> {
   const { table } = members[2].counters('rlflx').stored
   const [{ now }, skewMs] = [table, [0, 0, -3_000, 3_000][below(4)]!]
   Object.assign(table, { now: () => now() + skewMs })
+  // A member learns an owner's clock from its replies. Without one, a hit that has failed may still count.
   for (const limiter of limiters) await forAll(key => limiter.get(key))
+  await forAll(key => counters.add(key, 0, DIRECT))
   const problems: string[] = []
   const made = new Map<string, number>()
   const note = (key: string): void => void made.set(key, (made.get(key) ?? 0) + 1)
