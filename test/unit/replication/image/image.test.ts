@@ -26,6 +26,24 @@ test('a new member loads an image, and needs nothing else', t => {
   t.deepEqual([countOf(group, 'reconcileChunk'), countOf(group, 'pull')], [0, 0])
 })
 
+test('an image has the large values, also one that ends early', t => {
+  const group = new ImageGroup(600)
+  const { replica } = group.donor
+  for (const [n, key] of group.keys.slice(0, 4).entries())
+    replica.write(key, new Map([['photo', Buffer.alloc(16_384, n)]]))
+  replica.invalidate(group.keys[1]!)
+  const member = group.add()
+  t.deepEqual([member.ways, contentOf(member)], [['image'], contentOf(group.donor)])
+  t.is(member.replica.memory.bytes, replica.memory.bytes)
+  group.network.end(member.replica)
+  const resume = group.stopAt(55_000 + 10 * MIDDLE)
+  const last = group.add().replica
+  group.network.end(replica)
+  resume()
+  t.true(last.size < 599)
+  for (const key of [...last.keys()]) t.deepEqual(last.snapshot(key)?.attributes, replica.snapshot(key)?.attributes)
+})
+
 test('the layout has not changed without its number', t => {
   const hash = createHash('sha256').update(new ImageGroup().image()).digest('hex').slice(0, 16)
   t.deepEqual({ LAYOUT, hash }, { LAYOUT: 5, hash: '01e5b2f60f365f6b' })

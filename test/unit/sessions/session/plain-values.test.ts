@@ -32,6 +32,15 @@ for (const [title, change] of Object.entries(CHANGES)) {
   })
 }
 
+test('a change that is undone after its commit is written again', t => {
+  const delta = new SessionDelta(OWN_CODEC, new Map([['cart', OWN_CODEC.encode(cart())]]))
+  const { items } = delta.get('cart') as ReturnType<typeof cart>
+  items.push({})
+  delta.rebase(delta.writes('modified'))
+  items.pop()
+  t.deepEqual([delta.isClean, delta.writes('modified').size], [false, 1])
+})
+
 test('decodeCached returns what the codec returns', async t => {
   const key = fc.constantFrom('a', 'b', '0', '__proto__', 'constructor')
   const anything = fc.anything({ key, withDate: true, withMap: true, withSet: true, withTypedArray: true })
