@@ -23,7 +23,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { PostgresProcess } from '../../bench/harness/postgres-process.js'
-import { blocksOf, codeOf } from '../examples/manual-blocks.js'
+import { codeOf } from '../examples/manual-blocks.js'
 import { until } from '../netns/host.js'
 import { ask, Visitors } from './visitors.js'
 
@@ -32,9 +32,7 @@ const root = fileURLToPath(new URL('../../../', import.meta.url))
 const SITE = 'http://127.0.0.1:8080/'
 const BATCH = 100
 const LINES = codeOf('readme-change', root)
-const COMMON_JS = blocksOf(root, 'lib/docs/getting-started/express.md').find(({ code }) =>
-  code.includes('require('),
-)!.code
+const COMMON_JS = codeOf('express-commonjs', root)
 const VARIANTS = {
   delta: LINES,
   backup: LINES.replace("group: 'shop',", "group: 'shop', sessions: { manager: 'backup' },"),
@@ -317,9 +315,7 @@ for (const ports of [['8080'], ['8080', '8081']]) {
 }
 
 await scenario("the manual's queue: PM2 reloads during jobs of 2 and 20 s", LINES, async project => {
-  const recipe = blocksOf(root, 'lib/docs/guides/replacing-redis.md').find(({ code }) =>
-    code.includes("from 'bullmq'"),
-  )!
+  const recipe = codeOf('recipe-queue', root)
   const postgres = await PostgresProcess.start()
   project.release(`${LINES}
     process.env.DATABASE_URL = 'postgres://postgres@127.0.0.1:${postgres.port}/postgres'
@@ -329,7 +325,7 @@ await scenario("the manual's queue: PM2 reloads during jobs of 2 and 20 s", LINE
       await new Promise(resolve => cluster.once('stateChanged', () => setTimeout(resolve, ms)))
       return 'report'
     }
-    ${recipe.code}
+    ${recipe}
     app.get('/add/:ms', async ({ params }, res) => res.json((await queue.add(params.ms, params)).id))
     app.get('/result/:ms', async ({ params }, res) => res.send(await reports.get(params.ms)))
     app.get('/completed', async (req, res) => res.json(await queue.getCompletedCount()))`)

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline'
 import test, { type ExecutionContext } from 'ava'
 import { freePorts } from '../../../examples/demo/free-port.js'
 import { createCluster, readSecrets } from '../../../lib/index.js'
-import { blocksOf } from '../../examples/manual-blocks.js'
+import { codeOf } from '../../examples/manual-blocks.js'
 import { readAfterExit, runScript } from '../../helpers/run-script.js'
 import { WebBrowser } from '../../helpers/web-browser.js'
 
@@ -157,7 +157,7 @@ for (const [watcher, ...flags] of [['--watch'], [NODEMON], [NODEMON, '--signal',
     mkdirSync(join(cwd, 'node_modules'))
     symlinkSync(resolve('.'), join(cwd, 'node_modules/tribeline'))
     symlinkSync(resolve('node_modules/express'), join(cwd, 'node_modules/express'))
-    const { code } = blocksOf('lib/docs', 'guides/development.md').find(block => block.code.includes('persist'))!
+    const code = codeOf('watch-mode')
     const logger = 'logger: { info: ({ code, graceMs }) => console.log(code, graceMs), warn() {}, error() {} }'
     const program = `${code.replace('group:', `${logger}, group:`)}
       import express from 'express'
