@@ -219,7 +219,8 @@ test("a server waits for the client's last write, and stores no empty session in
   const [a, b] = [oneManager(), oneManager()]
   sinon.stub(b.sessions, 'whereabouts').returns('coming')
   const wait = sinon.stub(b.sessions, 'whenCaughtUp').resolves(false)
-  const browser = new Browser(await serveDropIn(t, { cluster: a, cookie: { sameSite: 'auto', secure: 'auto' } }, shop))
+  const cookie = { sameSite: 'auto', secure: 'auto' } as const
+  const browser = new Browser(await serveDropIn(t, { cluster: a, proxy: true, cookie }, shop))
   const { set } = await browser.get('/click', { 'x-forwarded-proto': 'https' })
   t.is(set.filter(one => one.endsWith('Secure; SameSite=None')).length, 3)
   const behind = await serveDropIn(

@@ -158,6 +158,35 @@ test('by default, the cookies of the drop-in follow each request', async t => {
   }
 })
 
+test('secure: false also applies to sessions that began without it', async t => {
+  const cluster = oneManager()
+  const serve = (cookie: object): Promise<number> => {
+    const app = express().use(dropIn({ cluster, secret, rolling: true, cookie }), (_, res) => res.end())
+    return listen(t, app)
+  }
+  const browser = new Browser(await serve({}))
+  await browser.get('/')
+  const { set } = await browser.at(await serve({ secure: false }), '/', { 'x-forwarded-proto': 'https' })
+  t.notRegex(named(set, 'connect.sid')!, /; secure/i)
+  t.is(cluster.sessions.size, 1)
+})
+
+test("sameSite: 'auto' is None only behind a trusted proxy, as with express-session", async t => {
+  for (const isTrusted of [false, true])
+    for (const proxy of [undefined, false, true]) {
+      const cookie = { secure: 'auto', sameSite: 'auto' } as never
+      const options = { secret, resave: false, saveUninitialized: true, cookie, ...(proxy !== undefined && { proxy }) }
+      const sites = []
+      for (const sessions of [dropIn({ cluster: oneManager(), ...options } as never), expressSession(options)]) {
+        const app = express().set('trust proxy', isTrusted)
+        app.use(sessions, (_, res) => res.end())
+        const cookies = await cookiesThroughProxy(t, await listen(t, app))
+        sites.push(/SameSite=(\w+)/.exec(named(cookies, 'connect.sid')!)![1])
+      }
+      t.is(sites[0], sites[1], JSON.stringify({ isTrusted, proxy }))
+    }
+})
+
 test('secure: false also applies to the sign-on cookie of the drop-in', async t => {
   const options = { secret, application: 'shop', signOn: true, cookie: { secure: false } }
   const port = await expressWith(t, dropIn({ cluster: await loopbackGroup(t)('a'), ...options }))

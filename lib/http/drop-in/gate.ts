@@ -10,6 +10,7 @@ import type { SeenEnd } from '../cookies/seen-cookie.js'
 import type { SentCookies } from '../cookies/session-cookie.js'
 import { type Admission, type GateRequest, SKIP } from '../requests/admit/admission.js'
 import type { Started } from '../requests/admit/after-start.js'
+import { isEncrypted } from '../requests/carriers/node-request.js'
 import { debug } from '../requests/debug.js'
 import type { ResponsePlan } from '../requests/respond/response-plan.js'
 import { type CookieWish, NO_OWN, NONE, type OwnCookies, SessionGate } from '../requests/session-gate.js'
@@ -23,6 +24,7 @@ import { admitMigrating } from './migrating.js'
 import { type CookieOptions, checkExpressOptions, type ExpressSessionOptions, keysOf } from './options.js'
 
 type Client = GateRequest<IncomingMessage>
+type Connection = Pick<Client, 'isSecure'> & Partial<Pick<Client, 'request'>>
 
 /** The gate with the options and cookies of express-session. Each session keeps its cookie, as in a `TribelineStore`. */
 export class ExpressGate extends SessionGate<IncomingMessage> {
@@ -170,8 +172,8 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     sent: SentCookies,
   ): OwnCookies {
     const cookie = this.cookieOf(session, client)
-    // The default is not stored with the session, because it follows each request.
-    cookie.secure ??= client.isSecure
+    // The default is not stored with the session, because it follows each request and the present options.
+    cookie.secure ??= client.isSecure && Boolean(this.#cookieOptions(client)?.secure ?? true)
     if (cookie.secure && !client.isSecure) {
       debug('cookie not sent: cookie.secure is set, but the request is not HTTPS. A proxy must send X-Forwarded-Proto')
       return NO_OWN
@@ -196,7 +198,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   }
 
   /** Browsers must send the `seenCookie` wherever they send the session cookie. */
-  #seenEnd(options: CookieOptions | undefined, client: Pick<Client, 'isSecure'>): SeenEnd {
+  #seenEnd(options: CookieOptions | undefined, client: Connection): SeenEnd {
     const cookie = this.#newCookie(options, client)
     const { originalMaxAge } = cookie
     const maxAgeMs = originalMaxAge && !isExpired(cookie) ? originalMaxAge : null
@@ -215,11 +217,17 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     return typeof cookie === 'function' ? this.#chosen.get(request) : cookie
   }
 
-  #newCookie(options: CookieOptions | undefined, client: Pick<Client, 'isSecure'>): Cookie {
+  #newCookie(options: CookieOptions | undefined, { isSecure, request }: Connection): Cookie {
     const cookie = new Cookie(this.sessions.manager, options)
-    if (cookie.secure === 'auto') cookie.secure = client.isSecure
-    if (cookie.sameSite === 'auto') cookie.sameSite = client.isSecure ? 'none' : 'lax'
+    if (cookie.secure === 'auto') cookie.secure = isSecure
+    if (cookie.sameSite === 'auto') cookie.sameSite = isSecure && this.#isTrusted(request) ? 'none' : 'lax'
     return cookie
+  }
+
+  /** `SameSite=None` admits other sites, so it needs express-session's trust in the proxy. The `seenCookie` opens no session. */
+  #isTrusted(request: IncomingMessage | undefined): boolean {
+    if (request === undefined || this.options.proxy === true) return true
+    return isEncrypted(request) || (request as Request).secure === true
   }
 }
 
