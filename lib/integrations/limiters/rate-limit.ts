@@ -39,6 +39,8 @@ export class RateLimitStore {
   readonly #name: string | undefined
   /** Keeps limiters without a name apart. */
   #keyPrefix = ''
+  /** What the keys begin with that a reset affects. A script may name only the window, or not call `init` at all. */
+  #resetPrefix = ''
   #options: CountOptions & { readonly exact: boolean; readonly [OF_LIMITER]: true }
 
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
@@ -59,7 +61,10 @@ export class RateLimitStore {
   init(limiter: { readonly windowMs: number; readonly limit?: unknown }): void {
     // A limit can be a function, or text from the environment.
     const [windowMs, limit] = [Math.ceil(limiter.windowMs), Number(limiter.limit)]
-    if (this.#name === undefined) this.#keyPrefix = `${windowMs}/${Number.isNaN(limit) ? 'varying' : limit}:`
+    if (this.#name === undefined) {
+      this.#keyPrefix = `${windowMs}/${Number.isNaN(limit) ? 'varying' : limit}:`
+      this.#resetPrefix = limiter.limit === undefined ? `${windowMs}/` : this.#keyPrefix
+    }
     this.#counters.describeLimiter(this.#keyPrefix.slice(0, -1), limit)
     this.#options = { ...this.#options, windowMs }
     accepted(WINDOW, windowMs, 'windowMs')
@@ -87,16 +92,16 @@ export class RateLimitStore {
 
   async resetKey(key: string): Promise<void> {
     const counters = await this.#counters.ready()
-    const own = this.#keyOf(key)
-    // A script has no limiter that calls `init`, so it means the key in all limiters without a name.
-    const others =
-      this.#name === undefined && this.#keyPrefix === '' ? Array.from(counters.entries(), ([one]) => one) : []
-    const keys = new Set([own, ...others.filter(stored => stored.replace(KEY_PREFIX, '') === own)])
-    await Promise.all(Array.from(keys, stored => counters.reset(stored)))
+    const name = shortened(key)
+    const isOneLimiter = this.#name !== undefined || this.#resetPrefix.endsWith(':')
+    const others = Array.from(isOneLimiter ? [] : counters.entries(), ([stored]) => stored).filter(
+      stored => stored.startsWith(this.#resetPrefix) && stored.replace(KEY_PREFIX, '') === name,
+    )
+    await Promise.all(Array.from(new Set([this.#keyOf(key), ...others]), stored => counters.reset(stored)))
   }
 
   async resetAll(): Promise<void> {
-    await (await this.#counters.ready()).resetAll(this.#keyPrefix)
+    await (await this.#counters.ready()).resetAll(this.#resetPrefix)
   }
 
   #keyOf(key: string): string {

@@ -98,6 +98,13 @@ for (const [version, limit] of [
       '900000/100:ann 3',
       '900000/varying:ann 2',
     ])
+    const script = new RateLimitStore({ cluster })
+    script.init({ windowMs })
+    await script.resetKey('ann')
+    t.deepEqual(
+      Array.from(cluster.counters('rl:').entries(), ([key]) => key),
+      ['60000/2:ann'],
+    )
     await new RateLimitStore({ cluster }).resetKey('ann')
     t.deepEqual([...cluster.counters('rl:').entries()], [])
   })
