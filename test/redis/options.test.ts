@@ -3,6 +3,7 @@ import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { createCluster, type SessionsOptions } from '../../lib/index.js'
 import { redisHome } from '../../lib/integrations/redis/index.js'
+import { runScript } from '../helpers/run-script.js'
 
 const home = redisHome({ client: createClient() })
 
@@ -29,3 +30,19 @@ test('a client must be one, and options must be known', t => {
   t.throws(() => redisHome({ client, prefix: 'a{b' }), { message: /prefix must be 1 to 64 characters without/ })
   t.throws(() => redisHome({ client, ttl: 5 } as never), { message: /ttl must be one of the known names/ })
 })
+
+for (const client of ['new Redis({ lazyConnect: true, keyPrefix })', 'createClient({ keyPrefix })']) {
+  test(`in production, ${client} needs a prefix`, async t => {
+    const start = (keyPrefix: string, options = ''): Promise<unknown> =>
+      runScript(
+        `import { Redis } from 'ioredis'
+        import { createClient } from 'redis'
+        import { redisHome } from 'tribeline/redis'
+        const keyPrefix = '${keyPrefix}'
+        redisHome({ client: ${client}, ${options} })`,
+        { NODE_ENV: 'production' },
+      )
+    await t.throwsAsync(start('shop:'), { message: /Option prefix must be set.*prefix: "shop:tl:".*prefix: "tl:"/ })
+    await t.notThrowsAsync(Promise.all([start('shop:', "prefix: 'tl:'"), start('')]))
+  })
+}

@@ -1,5 +1,6 @@
 import { InvalidOptionError } from '../../base/errors.js'
 import { type RulesOf, resolve, text } from '../../base/options.js'
+import { isProduction } from '../../base/runtime/node-development.js'
 import { warn } from '../../base/warnings.js'
 import type { SessionHome } from '../../sessions/contract/session-backend.js'
 import { CACHE_RULES, DatabaseBackend } from '../database/database-backend.js'
@@ -43,7 +44,8 @@ const RULES: RulesOf<Omit<Required<RedisHomeOptions>, 'client' | 'reads'>> = {
 /**
  * Stores the sessions in Redis or Valkey. The members have copies of those that they access.
  *
- * @throws {InvalidOptionError} for an unknown name or a value that is not allowed
+ * @throws {InvalidOptionError} for an unknown name or a value that is not allowed. With `NODE_ENV=production`, also if the client has a
+ *   `keyPrefix` and `prefix` is not set
  *
  * @example
  * ```ts
@@ -63,13 +65,14 @@ export function redisHome(options: RedisHomeOptions): SessionHome {
   }
   const { prefix, fallbackPrefix, tracking, ...settings } = resolve(RULES, rest)
   const layout = new RedisLayout(prefix, fallbackPrefix || prefix)
+  const isDefaultPlace = rest.prefix === undefined
   if (![prefix, fallbackPrefix].some(one => one.startsWith(client.keyPrefix.replace(/[{}]/g, ''))))
-    warnOfKeyPrefix(client.keyPrefix, prefix)
+    reportKeyPrefix(client.keyPrefix, prefix, isDefaultPlace)
   return {
     open: context =>
       new DatabaseBackend(context, {
         ...settings,
-        isDefaultPlace: rest.prefix === undefined,
+        isDefaultPlace,
         readFormer: reads?.read.bind(reads),
         open: deps => new RedisDatabase(deps, { client, layout, tracking, reads }),
       }),
@@ -95,14 +98,14 @@ function redisClientOf(client: unknown): RedisClient {
   )
 }
 
-/** If it were obeyed, the stored sessions of applications with such a client would not be found any more. */
-function warnOfKeyPrefix(keyPrefix: string, prefix: string): void {
+/** If `keyPrefix` were obeyed, the stored sessions of applications with such a client would not be found any more. */
+function reportKeyPrefix(keyPrefix: string, prefix: string, isDefault: boolean): void {
   const [theirs, ours, both] = [keyPrefix, prefix, keyPrefix.replace(/[{}]/g, '') + prefix].map(one =>
     JSON.stringify(one),
   )
-  warn(
-    'TRIBELINE_REDIS',
-    `The keyPrefix ${theirs} of the Redis client does not apply to sessions. Applications with the same prefix (${ours}) share them. ` +
-      `Give redisHome prefix: ${both}. To keep the sessions that exist, see fallbackPrefix in the manual.`,
-  )
+  const advice =
+    `keyPrefix ${theirs} of the Redis client does not apply to sessions. Applications with the same prefix (${ours}) share them. ` +
+    `To separate them, give redisHome prefix: ${both}. To keep the sessions that exist, set prefix: ${ours}, and see fallbackPrefix in the manual`
+  if (isDefault && isProduction()) throw new InvalidOptionError('prefix', `set, because the ${advice}`, undefined)
+  warn('TRIBELINE_REDIS', `The ${advice}.`)
 }
