@@ -8,7 +8,7 @@ const TEXTS: Record<Obstacle['reason'], readonly [cause: string, remedy: string]
   rejected: [
     'a listed address accepts connections, but the handshake fails',
     'Check that all members have the same secret, tls and group, that their clocks agree, and that no listed port belongs to ' +
-      'another kind of server. To rotate a secret, list the old one too',
+      "another kind of server. To rotate a secret, list the old one too. To add the first one, deploy it with plain: 'accept'",
   ],
   'dns failure': ['a DNS lookup fails', 'Repair the DNS, or correct membership.dns and membership.members'],
   'handshake timeout': [
