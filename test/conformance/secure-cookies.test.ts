@@ -181,9 +181,9 @@ test("sameSite: 'auto' is None only behind a trusted proxy, as with express-sess
         const app = express().set('trust proxy', isTrusted)
         app.use(sessions, (_, res) => res.end())
         const cookies = await cookiesThroughProxy(t, await listen(t, app))
-        sites.push(/SameSite=(\w+)/.exec(named(cookies, 'connect.sid')!)![1])
+        sites.push(new Set(cookies.map(one => /SameSite=(\w+)/.exec(one)?.[1])))
       }
-      t.is(sites[0], sites[1], JSON.stringify({ isTrusted, proxy }))
+      t.deepEqual(sites[0], sites[1], JSON.stringify({ isTrusted, proxy }))
     }
 })
 
@@ -197,4 +197,6 @@ test('the drop-in with signOn accepts each way to say that its cookie is not sec
   const cluster = await loopbackGroup(t)('a')
   for (const cookie of [{ secure: '' }, { secure: false, sameSite: 'none' }, { secure: false, partitioned: true }])
     t.notThrows(() => dropIn({ cluster, secret, signOn: true, cookie: cookie as never }))
+  for (const signOn of [{ sameSite: 'none' }, { partitioned: true }, { name: '__Host-sso' }] as const)
+    t.notThrows(() => dropIn({ cluster, secret, signOn, cookie: { secure: false } }))
 })

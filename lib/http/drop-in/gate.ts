@@ -4,7 +4,7 @@ import { InvalidOptionError } from '../../base/errors.js'
 import type { Session } from '../../sessions/session/session.js'
 import type { CreateSessionOptions } from '../../sessions/session/session-manager.js'
 import { lifetimeSeconds } from '../../sessions/session/session-numbers.js'
-import { invalidCookie } from '../cookies/cookie-options.js'
+import { invalidCookie, isSecureName } from '../cookies/cookie-options.js'
 import { idSigner } from '../cookies/id-signer.js'
 import type { SeenEnd } from '../cookies/seen-cookie.js'
 import type { SentCookies } from '../cookies/session-cookie.js'
@@ -15,6 +15,7 @@ import { debug } from '../requests/debug.js'
 import type { ResponsePlan } from '../requests/respond/response-plan.js'
 import { type CookieWish, NO_OWN, NONE, type OwnCookies, SessionGate } from '../requests/session-gate.js'
 import type { ClusterSessionOptions } from '../requests/session-options.js'
+import type { SignOnOptions } from '../requests/use/sign-on-options.js'
 import { attributeText, Cookie, isExpired, restoredCookie } from '../stores/express-cookie.js'
 import type { Migration } from '../stores/migrate/migration.js'
 import type { StoreOptions } from '../stores/store-options.js'
@@ -36,7 +37,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   readonly #chosen = new WeakMap<IncomingMessage, CookieOptions>()
   /** The lifetime of a session whose cookie has the `maxAge` of the options. */
   readonly #usualSeconds: number | undefined
-  /** The attributes of the `seenCookie` for plain connections and for TLS, unless the option `cookie` is a function. */
+  /** The attributes of the `seenCookie` for plain connections and for TLS, unless they depend on more of the request. */
   readonly #seenEnds: readonly SeenEnd[] = []
 
   /** @throws {InvalidOptionError} if an option is unknown or has a wrong value */
@@ -56,7 +57,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
       // The other cookies need a string as their secret. No session id begins with NUL.
       secret: keys.map(one => (typeof one === 'string' ? one : idSigner(one).sign('\u0000tribeline'))),
       saveUninitialized: Boolean(saveUninitialized),
-      ...(options.signOn && cookie && typeof cookie === 'object' && { cookie: forSignOn(cookie) }),
+      ...(options.signOn && cookie && typeof cookie === 'object' && { cookie: forSignOn(cookie, options.signOn) }),
     }
     super(translated as unknown as Started<ClusterSessionOptions>, 'gate', signers)
     this.#given = options
@@ -80,7 +81,8 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
       const usual = this.#newCookie(cookie, { isSecure: true })
       attributeText(usual)
       if (usual.originalMaxAge) this.#usualSeconds = lifetimeSeconds(usual.originalMaxAge)
-      this.#seenEnds = [false, true].map(isSecure => this.#seenEnd(cookie, { isSecure }))
+      if (cookie?.sameSite !== 'auto')
+        this.#seenEnds = [false, true].map(isSecure => this.#seenEnd(cookie, { isSecure }))
     } catch (error) {
       throw invalidCookie(error)
     }
@@ -220,23 +222,24 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   #newCookie(options: CookieOptions | undefined, { isSecure, request }: Connection): Cookie {
     const cookie = new Cookie(this.sessions.manager, options)
     if (cookie.secure === 'auto') cookie.secure = isSecure
-    if (cookie.sameSite === 'auto') cookie.sameSite = isSecure && this.#isTrusted(request) ? 'none' : 'lax'
+    if (cookie.sameSite === 'auto') cookie.sameSite = isSecure && request && this.#isTrusted(request) ? 'none' : 'lax'
     return cookie
   }
 
-  /** `SameSite=None` admits other sites, so it needs express-session's trust in the proxy. The `seenCookie` opens no session. */
-  #isTrusted(request: IncomingMessage | undefined): boolean {
-    if (request === undefined || this.options.proxy === true) return true
-    return isEncrypted(request) || (request as Request).secure === true
+  /** `SameSite=None` admits other sites, so it needs express-session's trust in the proxy. */
+  #isTrusted(request: IncomingMessage): boolean {
+    return this.options.proxy === true || isEncrypted(request) || (request as Request).secure === true
   }
 }
 
 /** The attributes that the cookie of a sign-on takes from the session cookie, in the words of `clusterSession`. */
-function forSignOn({ secure, partitioned, sameSite }: CookieOptions): object {
+function forSignOn({ secure, partitioned, sameSite }: CookieOptions, signOn: true | SignOnOptions): object {
   const site = sameSite === true ? 'strict' : String(sameSite).toLowerCase()
-  const mayBePlain = secure === false && site !== 'none' && !partitioned
+  const own = signOn === true ? {} : signOn
+  const needsTls =
+    [site, own.sameSite].includes('none') || partitioned || own.partitioned || isSecureName(own.name ?? '')
   return {
-    secure: mayBePlain ? false : secure || 'auto',
+    secure: secure === false && !needsTls ? false : secure || 'auto',
     partitioned,
     sameSite: site === 'strict' || site === 'none' ? site : 'lax',
   }

@@ -10,7 +10,7 @@ import { checkMigrate, type MigrateOptions, missingLifetime } from '../stores/mi
 
 /** The attributes of a new session's cookie, as in express-session. */
 export interface CookieOptions extends Omit<TheirCookieOptions, 'sameSite'> {
-  /** `auto`: `none` over TLS, and otherwise `lax`. */
+  /** `auto`: `none` over TLS, and otherwise `lax`. Behind a proxy, that needs the option `proxy` or Express's `trust proxy`. */
   sameSite?: TheirCookieOptions['sameSite'] | 'auto'
 }
 
