@@ -105,7 +105,12 @@ function reportKeyPrefix(keyPrefix: string, prefix: string, isDefault: boolean):
   )
   const advice =
     `keyPrefix ${theirs} of the Redis client does not apply to sessions. Applications with the same prefix (${ours}) share them. ` +
-    `To separate them, give redisHome prefix: ${both}. To keep the sessions that exist, set prefix: ${ours}, and see fallbackPrefix in the manual`
-  if (isDefault && isProduction()) throw new InvalidOptionError('prefix', `set, because the ${advice}`, undefined)
+    `To separate them, give redisHome prefix: ${both}. To move the sessions that exist, see fallbackPrefix in the manual`
+  if (isDefault && isProduction())
+    throw new InvalidOptionError(
+      'prefix',
+      `set, because the ${advice}. To keep what you have, set prefix: ${ours}`,
+      undefined,
+    )
   warn('TRIBELINE_REDIS', `The ${advice}.`)
 }
