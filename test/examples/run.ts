@@ -216,10 +216,12 @@ async function runServers(file: string, { names = ['node1', 'node2'], steps, mor
     const browser = new Browser()
     for (const [server, path, expected] of steps) {
       let logout: Promise<unknown> | undefined
-      const answer = await browser.ask(`${urls[server]}${path}`, {}, text => {
+      let answer = await browser.ask(`${urls[server]}${path}`, {}, text => {
         if (text.includes('is logged in')) logout ??= fetch(`${urls[0]}/end-all/ann`)
       })
       await logout
+      // On a busy machine, a request can wait in the queue between any two spans.
+      answer = answer.replace(/\n.*tribeline\.wait .*"queue"\}/g, '')
       if (!expected.test(answer)) throw new Error(`${path} should answer ${expected}, and answered: ${answer}`)
     }
     await more?.(urls, () => kill(children.shift()))
