@@ -3,12 +3,14 @@ import type { SessionStorage } from '../../../lib/replication/record-persistence
 import { isRecordEntry, type PersistedCopy } from '../../../lib/replication/repair/persisted-copy.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { ImageSite } from '../image-site.js'
+import { WRITE_MS_MAX } from './sim-file.js'
 import { SimFolder } from './sim-folder.js'
 
 /** The image that a clean shutdown leaves. */
 export const IMAGE = '/tribeline-journals/image'
 const RECORDS = 'all/'
 const RESTARTS = 6
+const STOP_MS = 30_000
 /** An image also has the accesses that were too recent to be announced. A session without an idle limit has the longest such time. */
 const UNANNOUNCED_MS = 62_000
 /** Times are rounded, and the group's clock is adjusted. */
@@ -51,7 +53,13 @@ export async function runImages(seed: number): Promise<{ faults: string[]; loade
     const fate = random.pick(['kept', 'kept', 'kept', 'damaged', 'killed', 'earlier'])
     const isOver = (): boolean =>
       nodes.every(({ state }) => state === 'left') || (fate === 'killed' && hasImage(folders.a))
-    const stop = (): Promise<unknown> => sim.runUntil(isOver, { within: 30_000, what: 'the host has left' })
+    const stop = async (): Promise<void> => {
+      const [startMs, before] = [sim.sim.now, folders.a.written.length]
+      await sim.runUntil(isOver, { within: 600_000, what: 'the host has left' })
+      // A stop waits for its last writes. With small limits, the disk is slower than the other host's visitors.
+      const diskMs = WRITE_MS_MAX * (folders.a.written.length - before)
+      if (sim.sim.now - startMs > STOP_MS + diskMs) faults.add('a stop has waited for more than its disk')
+    }
     for (const node of nodes) void node.leave()
     await (other === undefined ? stop() : site.busy(other, stop))
     for (const name of names) sim.crash(name)

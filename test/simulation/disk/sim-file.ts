@@ -2,7 +2,7 @@ import type { Clock } from '../../../lib/base/runtime/runtime.js'
 import type { FileChange, PersistedFile } from '../../../lib/storage/disk/persisted-file.js'
 import type { SimRandom } from '../../../lib/testing/sim-random.js'
 
-const WRITE_MS_MAX = 30
+export const WRITE_MS_MAX = 30
 const ENTRIES = 7
 /** Some disks are slow when a member starts. */
 const SLOW_READ_MS_MAX = 2_000
