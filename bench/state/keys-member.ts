@@ -15,7 +15,7 @@ import { RateLimitStore } from '../../lib/integrations/limiters/rate-limit.js'
 import { type LoopbackGroup, loopbackOptions } from '../harness/loopback.js'
 import { serve } from '../harness/worker.js'
 
-/** `set`: writes of a cache. `mix`: nine reads for each write. `sum`: the default rate limiter. `exact`: one with exact counts. */
+/** `set`: writes of a cache. `mix`: nine reads for each write. `sum`: a rate limiter with `exact: false`. `exact`: the default one. */
 export type Call = 'set' | 'mix' | 'sum' | 'exact'
 
 /** The orders of a process with a cache and two rate limiters, in tribeline or in Redis. */

@@ -32,7 +32,7 @@ export const shared: Bench = {
   title: 'Caches, rate limits, messages, large maps and deployment',
   describe:
     'Three processes with a secret, beside three that use Redis in clear text. CPU is that of all processes, Redis included. ' +
-    'keys: Keyv writes (set), 90 % reads (mix), the default rate limiter (sum) and an exact one, on 1,000 keys (hot) or new ones, ' +
+    'keys: Keyv writes (set), 90 % reads (mix), an approximate rate limiter (sum) and an exact one, on 1,000 keys (hot) or new ones, ' +
     'with 1 or 32 calls at once; whole Express requests (web); and the memory for a key on one server (bytes). ' +
     'pubsub, socket.io: all three send and get messages of 130 bytes, with a pause of 1 ms after each or after each 32. ' +
     'Each has one Socket.IO client in its process. deploy: one file of 200 MB goes to all three. ' +
