@@ -13,6 +13,8 @@ import type { ReplicatedMap } from './replicated-map.js'
 const REMOVAL = { ack: 'applied', copies: 'all', timeoutMs: 1_000 } as const
 /** A limiter's longer key is replaced by its hash, because clients often choose it. */
 const KEY_LENGTH_MAX = 128
+/** What a store of express-rate-limit without a name puts before its keys: the window and the limit. */
+export const LIMITER_NUMBERS: RegExp = /^\d+\/[^:]+:/
 
 /** The kinds of shared state that have keys. */
 export type KeyKind = 'map' | 'counters' | 'presence'
@@ -99,14 +101,21 @@ function ofCounters(counters: Counters, names: KeyNames): NamedKeys {
     const forms = heads.map(head => head + shortened(key.slice(head.length)))
     return [...new Set([key, ...forms])].filter(one => describe(one).length > 0)
   }
+  // The application has not chosen these prefixes, so a key without one stands for that key in all such limiters.
+  const limiters = names.prefixes.map(prefix => `${prefix}:`).filter(head => LIMITER_NUMBERS.test(head))
+  const inLimiters = (key: string): string[] =>
+    limiters.map(head => head + shortened(key)).filter(one => describe(one).length > 0)
   return {
     entries,
     names,
     keyAt: row => table.rows.key(row),
-    find: name => names.keysOf(name, existing),
+    find: name => {
+      const keys = names.keysOf(name, existing)
+      return keys.length === 0 && inLimiters(name).length > 0 ? [name] : keys
+    },
     describe,
-    read: describe,
-    remove: key => counters.reset(key),
+    read: key => [key, ...inLimiters(key)].flatMap(describe),
+    remove: key => Promise.all([key, ...inLimiters(key)].map(one => counters.reset(one))),
   }
 }
 

@@ -4,11 +4,10 @@ import { accepted, checkNames } from '../../base/options.js'
 import type { Count, CountOptions } from '../../state/counters.js'
 import { OF_LIMITER } from '../../state/counting/exact-hits.js'
 import { WINDOW } from '../../state/counting/windows.js'
-import { shortened } from '../../state/named-keys.js'
+import { LIMITER_NUMBERS, shortened } from '../../state/named-keys.js'
 import { type LimiterStoreOptions, STORE_OPTIONS, StoreCounters } from './store-counters.js'
 
 const DEFAULT_NAME = 'rl:'
-const KEY_PREFIX = /^\d+\/[^:]+:/
 
 /** Options of {@link RateLimitStore}. */
 export interface RateLimitStoreOptions extends LimiterStoreOptions {
@@ -95,7 +94,7 @@ export class RateLimitStore {
     const name = shortened(key)
     const isOneLimiter = this.#name !== undefined || this.#resetPrefix.endsWith(':')
     const others = Array.from(isOneLimiter ? [] : counters.entries(), ([stored]) => stored).filter(
-      stored => stored.startsWith(this.#resetPrefix) && stored.replace(KEY_PREFIX, '') === name,
+      stored => stored.startsWith(this.#resetPrefix) && stored.replace(LIMITER_NUMBERS, '') === name,
     )
     await Promise.all(Array.from(new Set([this.#keyOf(key), ...others]), stored => counters.reset(stored)))
   }

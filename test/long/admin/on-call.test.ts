@@ -69,6 +69,23 @@ for (const [limiter, [key, open]] of Object.entries(LIMITERS)) {
   })
 }
 
+test('a key without the numbers of a limiter is read and deleted in all limiters that have no prefix', async t => {
+  const site = new Site(cluster =>
+    [5, 100].map(limit => {
+      const store = new RateLimitStore({ cluster })
+      store.init({ ...DAY, limit })
+      return store
+    }),
+  )
+  const [stores] = await site.begin()
+  const users = ['ann', 'bob', 'x'.repeat(200)]
+  for (const store of stores) for (const user of users) await site.done(store.increment(user))
+  t.regex((await site.cli('get', 'rl:', 'ann')).out, /^ *COUNT +TIME LEFT(\n *1 +23 h){2}$/)
+  t.like(await site.cli('delete', 'rl:', 'ann', users[2]!, '86400000/5:bob'), { code: 0, err: '' })
+  t.deepEqual(await site.keys('rl:'), ['86400000/100:bob'])
+  t.is((await site.cli('delete', 'rl:', 'ann')).code, 1)
+})
+
 test('a key that a store has hashed because of its length is found by its whole text', async t => {
   const site = new Site(loginLimiter)
   const [limiter] = await site.begin()
