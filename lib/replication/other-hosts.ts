@@ -62,6 +62,8 @@ export class OtherHosts {
   own: OwnFolder = {}
   /** Set when this member leaves: the processes of other hosts that keep serving. */
   stayed: readonly MemberId[] | undefined
+  /** The storage calls it when it has set its sessions aside. */
+  onSetAside: () => void = () => {}
   readonly #deps: OtherHostsDeps
   readonly #rpc: RpcChannel<FolderQuestion, HostReport>
   readonly #refusesSinceMs = new Map<MemberId, number>()

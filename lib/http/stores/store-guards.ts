@@ -56,7 +56,7 @@ export class StoreGuards {
     const id = view?.id ?? (sid && this.#store.idOf(sid))
     visit.arrival = { id, atMs: this.#store.start.now?.sessions.history.table.now() ?? 0, sentId, principal, user }
     const sessions = this.#store.start.now?.sessions
-    if (view === undefined && id && sessions !== undefined) visit.timedOut = findTimedOut(sessions, id)
+    if (view === undefined && id && sessions !== undefined) visit.missed = { id, timedOut: findTimedOut(sessions, id) }
   }
 
   /**
@@ -65,11 +65,14 @@ export class StoreGuards {
    */
   guardChange(res: ServerResponse | undefined, visit: StoreVisit, current: () => Session | null | undefined): void {
     this.guardLogout(res, current)
-    const { timedOut } = visit
-    if (timedOut !== undefined && res !== undefined) {
+    const { missed } = visit
+    if (missed !== undefined && res !== undefined) {
       beforeHeaders(res, () => {
+        const { sessions } = this.#store
         const isLogout = current() === null || visit.hasAskedToEnd === true
-        if (isLogout && timedOut.isValid && !this.#store.sessions.isOut) timedOut.invalidate({ why: 'expired' })
+        if (!isLogout || sessions.isOut) return
+        if (missed.timedOut?.isValid === true) missed.timedOut.invalidate({ why: 'expired' })
+        else sessions.history.endSetAside(missed.id)
       })
     }
     guardChange(res, hasFailed => {

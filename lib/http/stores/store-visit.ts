@@ -17,8 +17,8 @@ interface Arrival {
 
 /** What the stores and `routeCookie` know of one request. Session libraries offer no place for that. */
 export interface StoreVisit {
-  /** The client's session, if it has just timed out. A logout must still end it. */
-  timedOut?: Session | undefined
+  /** The id that the client has sent in vain, and its session if that has just timed out. A logout must still end it. */
+  missed?: { readonly id: string; readonly timedOut: Session | undefined }
   /** The id with which the library began the request. */
   id?: string | undefined
   arrival?: Arrival

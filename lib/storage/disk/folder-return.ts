@@ -150,6 +150,7 @@ export class FolderReturn {
     await file.write([[this.#key, encodeHeader(emptied)]])
     this.#setAsideAtMs = header.atMs
     this.#pause = undefined
+    this.#hosts.onSetAside()
     const why = returning.hasLeftFirst
       ? `${namesOf(returning)} kept serving after this host had left`
       : `they are older than startupClearAfterMs, and ${namesOf(returning)} may have run since`

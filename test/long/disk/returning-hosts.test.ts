@@ -103,6 +103,33 @@ for (const [kind, Hosts] of Object.entries(KINDS)) {
     }
   }
 
+  for (const variant of ['there', 'on a new host', 'before a restart'])
+    test(`${kind}: a logout holds while the sessions are set aside, ${variant}`, async t => {
+      const hosts = new Hosts(SEED)
+      const { live } = await scaleDown(hosts, ['a1', 'b1'])
+      await secondsToStart(hosts, ['a1'])
+      const name = variant === 'on a new host' ? 'c1' : 'a1'
+      if (name === 'c1') await secondsToStart(hosts, [name])
+      const [ended, kept] = [live.slice(0, 1), live.slice(1)]
+      hosts.sim.node(name).sessions.history.endAfterId(ended[0]!)
+      await hosts.sim.run(100)
+      if (variant === 'before a restart') {
+        await drain(hosts, 'a1')
+        await secondsToStart(hosts, ['a1'])
+      }
+      await secondsToStart(hosts, ['b1'], () => t.deepEqual(served(hosts, 'b1', ended), []))
+      await hosts.sim.run(3_000)
+      for (const each of [name, 'b1']) t.deepEqual(served(hosts, each, live), kept)
+    })
+
+  test(`${kind}: a logout without a session leaves no record, unless sessions are set aside`, async t => {
+    const hosts = new Hosts(SEED)
+    const [{ sessions }] = await hosts.started('a1', 'b1')
+    sessions.history.endAfterId('unknown')
+    await hosts.sim.run(100)
+    t.false(sessions.history.forgetOldest())
+  })
+
   test(`${kind}: two hosts that left before a third one wait together`, async t => {
     const hosts = new Hosts(SEED)
     const { ended, live } = await scaleDown(hosts, ['a1', 'b1', 'c1'])
@@ -217,6 +244,36 @@ for (const [kind, Hosts] of Object.entries(KINDS)) {
     }
   })
 }
+
+test('the newer host never serves a session whose logout came while it was set aside', async t => {
+  const hosts = new StoredCodes(SEED)
+  const [, { sessions }] = await hosts.started('a1', 'b1')
+  await drain(hosts, 'a1')
+  const ids = Array.from({ length: 3_000 }, () => sessions.create({ attributes: [['cart', 'x'.repeat(1_000)]] }).id)
+  await drain(hosts, 'b1')
+  await secondsToStart(hosts, ['a1'])
+  const ended = ids.slice(0, 20)
+  for (const id of ended) hosts.sim.node('a1').sessions.history.endAfterId(id)
+  // So the newer host is ready before the other one has copied its sessions.
+  hosts.sim.network.setQuality({ minDelayMs: 100, maxDelayMs: 100 })
+  await secondsToStart(hosts, ['b1'], name => t.deepEqual(served(hosts, name, ended), []))
+  await hosts.sim.run(20_000)
+  for (const name of ['a1', 'b1']) t.deepEqual(served(hosts, name, ids), ids.slice(20))
+})
+
+test('a logout while the sessions are set aside also ends the sign-on', async t => {
+  const hosts = new StoredCodes(SEED)
+  const [, { sessions, users }] = await hosts.started('a1', 'b1')
+  const session = sessions.create({ deferred: true })
+  await hosts.done(users.login(session, 'ann', { signOn: true }))
+  const signOn = users.signOnOf(session)!
+  for (const name of ['a1', 'b1']) await drain(hosts, name)
+  await secondsToStart(hosts, ['a1'])
+  hosts.sim.node('a1').sessions.history.endAfterId(session.id)
+  await secondsToStart(hosts, ['b1'], () => t.is(hosts.sim.node('b1').users.signedOn(signOn), undefined))
+  await hosts.sim.run(3_000)
+  for (const name of ['a1', 'b1']) t.is(hosts.sim.node(name).users.signedOn(signOn), undefined)
+})
 
 test('all processes of a host that left first wait, and serve none of its sessions', async t => {
   const hosts = new StoredCodes(SEED)

@@ -20,6 +20,10 @@ import { noteLogin } from './repeated-logins.js'
 
 /** Reserved attribute of a record without a session id: a lineage whose end some member may have missed. */
 export const ENDED = '\u0000endedLineage'
+/** Reserved attribute beside {@link ENDED}: the id of a session that no running member had at its logout. */
+export const ENDED_ID = '\u0000endedId'
+/** Stands among the ended lineages for as long as a missing host may bring sessions back. */
+const SET_ASIDE = '0.sessionsAway'
 
 const RETRY_MS = 1_000
 /** Allows for clocks that differ, and for the time until a network partition is noticed. */
@@ -103,6 +107,22 @@ export class Lineages {
 
   hasEnded(lineage: string): boolean {
     return this.table.get(lineage)?.hasEnded === true || this.ended.count(lineage) > 0
+  }
+
+  /** Call it if this member has set its sessions aside. For a day, all members then record the logouts that find no session. */
+  noteSetAside(): void {
+    this.#write(SET_ASIDE)
+  }
+
+  /** For a logout that finds no session. Ends that session if a missing host brings it back. */
+  endSetAside(id: string): void {
+    if (this.ended.count(SET_ASIDE) === 0 || this.#deps.keyOf(id) !== undefined) return
+    if (this.ended.count(lineageOfId(id)) === 0) this.#write(lineageOfId(id), [[ENDED_ID, encodeText(id)]])
+  }
+
+  /** Call it when a session arrives, or the record of its logout. Either can be first. */
+  endIfRecorded(id: string): void {
+    if (this.ended.count(lineageOfId(id)) > 0) this.#deps.clock.soon(() => this.#lookUp(id, true))
   }
 
   #apply(fact: Fact): void {
@@ -236,14 +256,23 @@ export class Lineages {
   }
 
   #record(facts: readonly Fact[], sinceMs: number): void {
-    for (const [kind, lineage] of this.#isStopped ? [] : facts) {
+    for (const [kind, lineage] of facts) {
       // A member cannot have a session that began after it was isolated. So visitors cannot make these records without end.
       if (kind !== 'ended' || Number.parseInt(lineage, 36) > sinceMs + MARGIN_MS || this.ended.count(lineage) > 0)
         continue
-      const writes = new Map([[ENDED, encodeText(lineage)]]).set(MAX_INACTIVE, writeNumber(REVOCATION_SECONDS))
-      this.#deps.store.create(writes)
+      this.#write(lineage)
     }
   }
+
+  #write(lineage: string, more: readonly (readonly [string, Uint8Array])[] = []): void {
+    const writes = new Map([[ENDED, encodeText(lineage)], [MAX_INACTIVE, writeNumber(REVOCATION_SECONDS)], ...more])
+    if (!this.#isStopped) this.#deps.store.create(writes)
+  }
+}
+
+/** The name of a lineage of which only an id is known. */
+function lineageOfId(id: string): string {
+  return `0.${digestOf(id)}`
 }
 
 function latest(known: readonly string[], added: readonly string[]): string[] {
