@@ -35,6 +35,11 @@ export function isSecureName(name: string): boolean {
   return /^__(secure|host)-/i.test(name)
 }
 
+/** Whether a cookie with these attributes is meant for other sites too. Browsers accept it only over TLS. */
+export function isCrossSite({ sameSite, partitioned }: { sameSite?: unknown; partitioned?: unknown }): boolean {
+  return String(sameSite).toLowerCase() === 'none' || partitioned === true
+}
+
 /** Throws an InvalidOptionError unless browsers accept a cookie with this name and these attributes. */
 export function checkPrefix(option: string, name: string, attributes: SessionCookieOptions): void {
   if (!isSecureName(name)) return

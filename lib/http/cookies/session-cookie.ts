@@ -6,7 +6,13 @@ import { withTrimmed } from '../../channel/security/secrets.js'
 import { copied } from '../../channel/wire/text.js'
 import { lifetimeSeconds } from '../../sessions/session/session-numbers.js'
 import { cookiesIn, isRepeated, plainCookie, valueAt } from './cookie-header.js'
-import { invalidCookie, isSecureName, type LibraryCookieOptions, type SessionCookieOptions } from './cookie-options.js'
+import {
+  invalidCookie,
+  isCrossSite,
+  isSecureName,
+  type LibraryCookieOptions,
+  type SessionCookieOptions,
+} from './cookie-options.js'
 import { type CookieRouting, type CookieValue, readCookieValue, writeCookieValue } from './cookie-value.js'
 import { type IdSigner, idSigner } from './id-signer.js'
 
@@ -87,8 +93,7 @@ export class SessionCookie {
     this.#signers = signers
     checkNames(options, Object.keys(RULES), 'cookie.')
     pick(isOfLibrary ? LIBRARY_RULES : RULES, options, 'cookie.')
-    const isCrossSite = String(options.sameSite).toLowerCase() === 'none' || options.partitioned === true
-    if (isCrossSite && options.secure === false) {
+    if (isCrossSite(options) && options.secure === false) {
       throw new InvalidOptionError('cookie.secure', "true or 'auto' for what browsers take over TLS only", false)
     }
     this.name = name

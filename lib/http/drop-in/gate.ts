@@ -4,7 +4,7 @@ import { InvalidOptionError } from '../../base/errors.js'
 import type { Session } from '../../sessions/session/session.js'
 import type { CreateSessionOptions } from '../../sessions/session/session-manager.js'
 import { lifetimeSeconds } from '../../sessions/session/session-numbers.js'
-import { invalidCookie, isSecureName } from '../cookies/cookie-options.js'
+import { invalidCookie, isCrossSite, isSecureName } from '../cookies/cookie-options.js'
 import { idSigner } from '../cookies/id-signer.js'
 import type { SeenEnd } from '../cookies/seen-cookie.js'
 import type { SentCookies } from '../cookies/session-cookie.js'
@@ -236,8 +236,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
 function forSignOn({ secure, partitioned, sameSite }: CookieOptions, signOn: true | SignOnOptions): object {
   const site = sameSite === true ? 'strict' : String(sameSite).toLowerCase()
   const own = signOn === true ? {} : signOn
-  const needsTls =
-    [site, own.sameSite].includes('none') || partitioned || own.partitioned || isSecureName(own.name ?? '')
+  const needsTls = isCrossSite({ sameSite, partitioned }) || isCrossSite(own) || isSecureName(own.name ?? '')
   return {
     secure: secure === false && !needsTls ? false : secure || 'auto',
     partitioned,
