@@ -124,7 +124,8 @@ for (const [kind, Hosts] of Object.entries(KINDS)) {
 
   test(`${kind}: a logout without a session leaves no record, unless sessions are set aside`, async t => {
     const hosts = new Hosts(SEED)
-    const [{ sessions }] = await hosts.started('a1', 'b1')
+    await hosts.started('a1', 'b1')
+    const { sessions } = hosts.sim.node('a1')
     sessions.history.endAfterId('unknown')
     await hosts.sim.run(100)
     t.false(sessions.history.forgetOldest())
@@ -247,7 +248,8 @@ for (const [kind, Hosts] of Object.entries(KINDS)) {
 
 test('the newer host never serves a session whose logout came while it was set aside', async t => {
   const hosts = new StoredCodes(SEED)
-  const [, { sessions }] = await hosts.started('a1', 'b1')
+  await hosts.started('a1', 'b1')
+  const { sessions } = hosts.sim.node('b1')
   await drain(hosts, 'a1')
   const ids = Array.from({ length: 3_000 }, () => sessions.create({ attributes: [['cart', 'x'.repeat(1_000)]] }).id)
   await drain(hosts, 'b1')
@@ -263,7 +265,8 @@ test('the newer host never serves a session whose logout came while it was set a
 
 test('a logout while the sessions are set aside also ends the sign-on', async t => {
   const hosts = new StoredCodes(SEED)
-  const [, { sessions, users }] = await hosts.started('a1', 'b1')
+  await hosts.started('a1', 'b1')
+  const { sessions, users } = hosts.sim.node('b1')
   const session = sessions.create({ deferred: true })
   await hosts.done(users.login(session, 'ann', { signOn: true }))
   const signOn = users.signOnOf(session)!
