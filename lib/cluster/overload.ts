@@ -34,7 +34,7 @@ const MAX_LAG_MS = 100
 let lateShedder: string | undefined
 
 /** All members of a process share its event loop, and so its queue. `isRequired`: one has set `requestQueue` to true. */
-const ofProcess: { isRequired: boolean; readonly queue: RequestQueue } = processWide('request-queue', () => ({
+const ofProcess: { isRequired: boolean; readonly queue: RequestQueue } = processWide('request-queue.2', () => ({
   isRequired: false,
   queue: new RequestQueue({
     clock: new NodeClock(),
