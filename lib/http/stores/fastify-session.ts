@@ -2,8 +2,6 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { LRUCache } from 'lru-cache'
-import { upTo } from '../../base/collections/up-to.js'
 import { SessionUnavailableError } from '../../base/errors.js'
 import { isAtOnce } from '../../sessions/session/receipts.js'
 import type { Session } from '../../sessions/session/session.js'
@@ -64,8 +62,6 @@ const OWN_NAMES = new Set(['__proto__', 'cookie', 'sessionId', 'encryptedSession
  * With each id, the values of the request's cookies.
  */
 const newIds = new Map<string, readonly string[]>()
-/** The last keys that the library has asked for in vain. It has checked their signatures, so they lead to its cookie. */
-const missedKeys = new LRUCache<string, true>(upTo(1_000))
 const storedBy = new WeakMap<object, StoredSessions<FastifyRequest>>()
 let isAttending = false
 
@@ -109,13 +105,14 @@ function guardChange(
   const current = (): StoreRequest['session'] => (request as StoreRequest).session
   const session = current()
   const found = session ? carriedBy(session) : undefined
-  const sent = session && found ? idInCookie(session) : cookiesOf(request as StoreRequest).find(isMissed)
+  const sent =
+    session && found ? idInCookie(session) : cookiesOf(request as StoreRequest).find(one => isMissed(stored, one))
   stored.guards.arrive(visit, sent, found, sent && anyKeyInCookie(sent))
   stored.guards.guardChange(res, visit, () => (current() ? viewIn(current()) : null))
 }
 
-function isMissed(cookie: string): boolean {
-  return missedKeys.has(anyKeyInCookie(cookie))
+function isMissed({ guards }: StoredSessions<FastifyRequest>, cookie: string): boolean {
+  return guards.missedKeys.has(anyKeyInCookie(cookie))
 }
 
 /**
@@ -222,7 +219,7 @@ export class FastifySessionStore {
     respondToGet(this.#stored, sid, callback, () => {
       const view = this.#stored.findLoaded(sid)
       if (view === undefined) {
-        missedKeys.set(sid, true)
+        this.#stored.guards.missedKeys.set(sid, true)
         return null
       }
       const reply = this.#replies.getStore()
@@ -352,7 +349,7 @@ export class FastifySessionStore {
 
   /** For a request whose cookie has led to no session. Another request may have regenerated that. */
   #afterSent(cookies: readonly string[]): Succession | undefined {
-    const sent = cookies.find(cookie => keyInCookie(cookie) !== undefined || isMissed(cookie))
+    const sent = cookies.find(cookie => keyInCookie(cookie) !== undefined || isMissed(this.#stored, cookie))
     return sent === undefined ? undefined : new Succession(this.#stored, anyKeyInCookie(sent))
   }
 

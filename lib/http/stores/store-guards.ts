@@ -1,4 +1,6 @@
 import type { ServerResponse } from 'node:http'
+import { LRUCache } from 'lru-cache'
+import { upTo } from '../../base/collections/up-to.js'
 import type { Session } from '../../sessions/session/session.js'
 import type { DerivedLogins } from '../requests/commit/derived-logins.js'
 import { debug } from '../requests/debug.js'
@@ -21,6 +23,8 @@ interface GuardedStore extends FailureCounter {
 
 /** Keeps a session library's response from undoing a login, or from confirming a logout that is not stored. */
 export class StoreGuards {
+  /** The last keys that @fastify/session has asked this store for in vain. It has checked their signatures, so they lead to its cookie. */
+  readonly missedKeys: LRUCache<string, true> = new LRUCache(upTo(1_000))
   readonly #store: GuardedStore
 
   constructor(store: GuardedStore) {

@@ -307,6 +307,7 @@ export class StoredSessions<R = never> {
       session?.id === this.idOf(sid) && session.endKind === 'replaced'
     if (view !== undefined && runningUses().some(isRegenerating)) view.endKind = 'replaced'
     if (view !== undefined) return this.endFound(sid, view)
+    this.sessions.history.endSetAside(this.idOf(sid))
     // The session has ended during the request. Another request may have regenerated it, and the view of that one ends nothing.
     for (const { session } of runningUses()) if (session?.id === this.idOf(sid)) this.sessions.history.end(session)
     return undefined
@@ -315,6 +316,7 @@ export class StoredSessions<R = never> {
   /** For a logout whose id had no session any more. Ends the one that continues it. */
   endAfter(sid: string): void {
     this.sessions.history.endAfterId(this.idOf(sid))
+    this.sessions.history.endSetAside(this.idOf(sid))
   }
 
   /** The first step of {@link end}. */

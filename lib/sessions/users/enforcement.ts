@@ -150,7 +150,7 @@ export class LocalEnforcement implements Enforcement {
   }
 
   #checkSignOn(key: RecordKey): void {
-    if (this.#signedOff.delete(key)) this.#end(key, 'signOff')
+    if (this.#signedOff.delete(key)) this.signOff(key, undefined)
     if (this.#store.has(key)) return
     if (isGone(this.#store, key)) {
       for (const session of this.#records.linked.keys(key)) this.#end(session, 'signOff')

@@ -111,7 +111,7 @@ for (const [kind, Hosts] of Object.entries(KINDS)) {
       const name = variant === 'on a new host' ? 'c1' : 'a1'
       if (name === 'c1') await secondsToStart(hosts, [name])
       const [ended, kept] = [live.slice(0, 1), live.slice(1)]
-      hosts.sim.node(name).sessions.history.endAfterId(ended[0]!)
+      hosts.sim.node(name).sessions.history.endSetAside(ended[0]!)
       await hosts.sim.run(100)
       if (variant === 'before a restart') {
         await drain(hosts, 'a1')
@@ -126,7 +126,7 @@ for (const [kind, Hosts] of Object.entries(KINDS)) {
     const hosts = new Hosts(SEED)
     await hosts.started('a1', 'b1')
     const { sessions } = hosts.sim.node('a1')
-    sessions.history.endAfterId('unknown')
+    sessions.history.endSetAside('unknown')
     await hosts.sim.run(100)
     t.false(sessions.history.forgetOldest())
   })
@@ -255,7 +255,7 @@ test('the newer host never serves a session whose logout came while it was set a
   await drain(hosts, 'b1')
   await secondsToStart(hosts, ['a1'])
   const ended = ids.slice(0, 20)
-  for (const id of ended) hosts.sim.node('a1').sessions.history.endAfterId(id)
+  for (const id of ended) hosts.sim.node('a1').sessions.history.endSetAside(id)
   // So the newer host is ready before the other one has copied its sessions.
   hosts.sim.network.setQuality({ minDelayMs: 100, maxDelayMs: 100 })
   await secondsToStart(hosts, ['b1'], name => t.deepEqual(served(hosts, name, ended), []))
@@ -270,10 +270,13 @@ test('a logout while the sessions are set aside also ends the sign-on', async t 
   const session = sessions.create({ deferred: true })
   await hosts.done(users.login(session, 'ann', { signOn: true }))
   const signOn = users.signOnOf(session)!
+  const joined = sessions.create()
+  users.join(joined, signOn)
+  await hosts.done(sessions.commit(joined))
   for (const name of ['a1', 'b1']) await drain(hosts, name)
   await secondsToStart(hosts, ['a1'])
-  hosts.sim.node('a1').sessions.history.endAfterId(session.id)
-  await secondsToStart(hosts, ['b1'], () => t.is(hosts.sim.node('b1').users.signedOn(signOn), undefined))
+  hosts.sim.node('a1').sessions.history.endSetAside(session.id)
+  await secondsToStart(hosts, ['b1'], name => t.deepEqual(served(hosts, name, [session.id, joined.id]), []))
   await hosts.sim.run(3_000)
   for (const name of ['a1', 'b1']) t.is(hosts.sim.node(name).users.signedOn(signOn), undefined)
 })

@@ -335,7 +335,10 @@ export class SessionMethods<R> implements FacadeOwner {
     const { id } = this.cookies.sent
     // Passport's logout saves the empty session first, so a new one may be stored already.
     if (id === undefined || id === session.id || !session.isNew || session.isReadOnly || this.cookies.isRenewed) return
-    if (session.endKind !== 'continued') sessions.history.endAfterId(id)
+    if (session.endKind !== 'continued') {
+      sessions.history.endAfterId(id)
+      sessions.history.endSetAside(id)
+    }
     if (session.endKind === 'logout' && nextUser === undefined) this.#awaitEarlierEnd()
     const timedOut = findTimedOut(sessions, id)
     if (timedOut === undefined) return

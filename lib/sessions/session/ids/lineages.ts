@@ -8,9 +8,11 @@ import { MAX_INACTIVE } from '../../../replication/model/record-store.js'
 import { StringIndex } from '../../../replication/records/string-index.js'
 import type { SessionBackend } from '../../contract/session-backend.js'
 import type { CommitOptions } from '../delta-manager-options.js'
+import { CREATED } from '../session.js'
+import { ID_LENGTH_MAX } from '../session-directory.js'
 import type { SessionEnvironment } from '../session-environment.js'
 import { invalidationWrites, REVOCATION_SECONDS } from '../session-invalidation.js'
-import { writeNumber } from '../session-numbers.js'
+import { readNumber, writeNumber } from '../session-numbers.js'
 import { ignorable } from '../temporary.js'
 import { readWriteToken } from '../write-token.js'
 import { noteChange } from './cookie-rule.js'
@@ -22,8 +24,12 @@ import { noteLogin } from './repeated-logins.js'
 export const ENDED = '\u0000endedLineage'
 /** Reserved attribute beside {@link ENDED}: the id of a session that no running member had at its logout. */
 export const ENDED_ID = '\u0000endedId'
+/** Reserved attribute beside {@link ENDED_ID}: the time of that logout. */
+const ENDED_AT = '\u0000endedAt'
 /** Stands among the ended lineages for as long as a missing host may bring sessions back. */
 const SET_ASIDE = '0.sessionsAway'
+/** Visitors can cause these records, and must not fill the memory with them. */
+const SET_ASIDE_ENDS_MAX = 20_000
 
 const RETRY_MS = 1_000
 /** Allows for clocks that differ, and for the time until a network partition is noticed. */
@@ -116,13 +122,26 @@ export class Lineages {
 
   /** For a logout that finds no session. Ends that session if a missing host brings it back. */
   endSetAside(id: string): void {
-    if (this.ended.count(SET_ASIDE) === 0 || this.#deps.keyOf(id) !== undefined) return
-    if (this.ended.count(lineageOfId(id)) === 0) this.#write(lineageOfId(id), [[ENDED_ID, encodeText(id)]])
+    const { ended } = this
+    if (ended.count(SET_ASIDE) === 0 || ended.size >= SET_ASIDE_ENDS_MAX || id.length > ID_LENGTH_MAX) return
+    if (this.#deps.keyOf(id) !== undefined || ended.count(lineageOfId(id)) > 0) return
+    this.#write(lineageOfId(id), [
+      [ENDED_ID, encodeText(id)],
+      [ENDED_AT, writeNumber(Math.floor(this.#deps.clock.wall()))],
+    ])
   }
 
   /** Call it when a session arrives, or the record of its logout. Either can be first. */
   endIfRecorded(id: string): void {
-    if (this.ended.count(lineageOfId(id)) > 0) this.#deps.clock.soon(() => this.#lookUp(id, true))
+    const { clock, store, keyOf } = this.#deps
+    const timeOf = (key: RecordKey | undefined, name: string): number =>
+      readNumber(key === undefined ? undefined : store.attribute(key, name)) ?? Number.NaN
+    for (const record of this.ended.keys(lineageOfId(id))) {
+      clock.soon(() => {
+        // An application that chooses the ids may use this one again.
+        if (!this.#isStopped && timeOf(keyOf(id), CREATED) < timeOf(record, ENDED_AT)) this.#logOut(keyOf(id))
+      })
+    }
   }
 
   #apply(fact: Fact): void {
