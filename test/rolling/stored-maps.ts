@@ -47,8 +47,12 @@ class Site extends PersistHosts {
     for (const name of names) this.#versions.set(name, version)
     this.#steps.push(`start ${names} ${version}`)
     await this.started(...names)
+    const isColdStart = this.#running.length === 0
     if (version !== 'new without the map') this.#running.push(...names)
     this.#check()
+    // A host without valid files awaits no folder, so it can be ready before another has opened the map. It can only delete what it has.
+    const sizes = (): Set<number> => new Set(this.#running.map(name => this.sim.node(name).map('codes').size))
+    if (isColdStart) await this.sim.runUntil(() => sizes().size <= 1, { within: 1_000, what: 'all have the keys' })
   }
 
   /** Stops the processes one after the other. Those that remain go on writing. */
