@@ -28,6 +28,8 @@ class Client {
   readonly #isBrowser: boolean
   readonly #jar = new Map<string, string>()
   #turn = 0
+  /** For the message of a fault. */
+  #previous = ''
 
   constructor(index: number) {
     this.#isBrowser = index % 2 === 0
@@ -67,6 +69,7 @@ class Client {
   async #expect(path: string, expected: string): Promise<void> {
     const [name, url] = [...pods.ready][this.#turn++ % pods.ready.size]!
     const cookie = [...this.#jar.values()].join('; ')
+    const startMs = performance.now()
     const { status, text, cookies } = await ask(url + path, cookie, agent, undefined, this.#isBrowser ? BROWSER : {})
     counts.responses++
     for (const [pair = ''] of cookies.map(line => line.split(';'))) {
@@ -74,8 +77,12 @@ class Client {
       if (value === '') this.#jar.delete(key)
       else if (this.#isBrowser || key === 'connect.sid') this.#jar.set(key, pair)
     }
-    if (status !== 200 || text !== expected)
-      throw new Error(`${this.#name} expects "${expected}" for /${path} from ${name}, but gets ${status} ${text}`)
+    const timing = `${Math.round(performance.now() - startMs)} ms on ${name}`
+    if (status !== 200 || text !== expected) {
+      const times = `It took ${timing}, and the request before it ${this.#previous}`
+      throw new Error(`${this.#name} expects "${expected}" for /${path}, but gets ${status} ${text}. ${times}`)
+    }
+    this.#previous = timing
   }
 }
 

@@ -102,8 +102,14 @@ for (const [loss, lose] of Object.entries(LOSSES)) {
     hosts.killAll()
     await lose(hosts)
     for (let starts = 0; starts < 2; starts++) {
+      const before = journalsOf(hosts)
       t.is(await statesAfterStart(hosts, 'a1', ids), 'absent absent')
-      t.deepEqual(journalsOf(hosts), [])
+      // A member that sets its sessions aside writes a record about that to its own journal.
+      const isOwn = (file: string): boolean => loss === 'too old' && starts === 0 && !before.includes(file)
+      t.deepEqual(
+        journalsOf(hosts).filter(file => !isOwn(file)),
+        [],
+      )
       hosts.killAll()
     }
   })

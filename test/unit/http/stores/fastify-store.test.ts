@@ -172,7 +172,12 @@ test('11.2: a destroy that has heard only of the end of its session still asks t
   const { sessions } = oneManager()
   const endLineage = sinon.spy()
   const history = sinon.createStubInstance(IdHistory)
-  Object.assign(history, { end: endLineage, table: new HistoryTable(() => 0), notices: { send() {} } })
+  Object.assign(history, {
+    end: endLineage,
+    endSetAside() {},
+    table: new HistoryTable(() => 0),
+    notices: { send() {} },
+  })
   sinon.stub(sessions, 'history').get(() => history)
   const port = await serve112(t, new FastifySessionStore({ sessions }), async (url, current) => {
     if (url !== '/logout') return
