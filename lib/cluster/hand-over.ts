@@ -7,7 +7,7 @@ import type { HandOverReport } from '../replication/repair/hand-over.js'
 import type { Entries } from '../state/entries/entries.js'
 import type { SharedState } from '../state/shared-state.js'
 import type { ClusterLog } from './cluster-log.js'
-import { type FetchProgress, FetchWatch, FOLDER } from './fetch-watch.js'
+import { BUSY, type FetchProgress, FetchWatch, FOLDER } from './fetch-watch.js'
 import type { SessionLayer } from './session-layer.js'
 import { stopSignals } from './stop-signals.js'
 
@@ -178,8 +178,8 @@ export class MemberHandOver {
 
   /** Whether data depends on this copy to this member. */
   #saves(id: MemberId, part: string): boolean {
-    const precedesMaps = part === FOLDER || (part === SESSIONS && this.#hasSuccessor)
-    return this.#missingFor(id).some(missing => missing.part === part || precedesMaps)
+    const mattersForAll = part === FOLDER || part === BUSY || (part === SESSIONS && this.#hasSuccessor)
+    return this.#missingFor(id).some(missing => missing.part === part || mattersForAll)
   }
 
   /** A disk can end with its container, so it counts only for a member that shares the folder. */

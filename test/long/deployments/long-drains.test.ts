@@ -49,10 +49,20 @@ for (const holder of ['delta', 'backup', 'map'] as const) {
     t.is(secondsOf(await group.stopAll(['old'], { ...NOW, signal: abort.signal })), 7)
   })
 
-  test(`${holder}: a drain gives up 5 s after the fetching member has begun to hang`, async t => {
+  test(`${holder}: a drain waits for a member that is too busy to respond`, async t => {
+    for (const afterMs of [0, 8_000]) {
+      const group = await copying(holder)
+      group.sim.sim.schedule(afterMs, 'hang', '', () => group.sim.pause('new'))
+      group.sim.sim.schedule(afterMs + 7_000, 'resume', '', () => group.sim.resume('new'))
+      await group.stopAll(['old'], NOW)
+      t.is(await group.lost(), 0)
+    }
+  })
+
+  test(`${holder}: a drain gives up when a fetching member that hangs is removed`, async t => {
     for (const [afterMs, least, most] of [
-      [0, 5, 5],
-      [8_000, 11, 13],
+      [0, 9, 11],
+      [8_000, 17, 19],
     ] as const) {
       const group = await copying(holder)
       group.sim.sim.schedule(afterMs, 'hang', '', () => group.sim.pause('new'))
