@@ -1,19 +1,22 @@
 import type { IncomingMessage } from 'node:http'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import fastifyCookie from '@fastify/cookie'
 import test, { type ExecutionContext } from 'ava'
 import { sign } from 'cookie-signature'
 import type { RequestHandler } from 'express'
 import expressSession from 'express-session'
+import fastify from 'fastify'
 import { isBoundTo, opensUnder } from '../../lib/http/cookies/cookie-name.js'
 import { TribelineStore } from '../../lib/http/express.js'
 import { upgradeSession as upgradeDropIn } from '../../lib/http/express-session.js'
+import { FastifySessionStore, routeCookie } from '../../lib/http/fastify.js'
 import { upgradeSession } from '../../lib/http/index.js'
-import { httpGet } from '../helpers/http-client.js'
+import { httpGet, portWithoutTimeouts } from '../helpers/http-client.js'
 import { type ManagerFixture, oneManager } from '../helpers/session-managers.js'
 import { Browser } from './adapter-suite.js'
 import { adapters } from './adapters.js'
 import { serveDropIn, serveWith } from './drop-in.js'
-import { type Bag, libraries } from './session-libraries.js'
+import { type Bag, fastifySession, fastifySession112, libraries } from './session-libraries.js'
 
 /** All applications sign with it, as they do with `cluster.cookieSecrets`. */
 const secret = 'thirty-two characters at the very least'
@@ -21,7 +24,7 @@ const secret = 'thirty-two characters at the very least'
 type Serve = (t: ExecutionContext, cluster: ManagerFixture, name: string) => Promise<number>
 
 function handle(url: string, bag: Bag): object {
-  if (url === '/login') bag.user = 'ann'
+  if (url.startsWith('/login')) bag.user = 'ann'
   return { user: bag.user }
 }
 
@@ -116,6 +119,56 @@ for (const [title, serve] of SITES) {
     const [id = ''] = cluster.sessions.ids()
     t.true(await isAnn(port, `trace=${id}; csrf=${sign(id, 'another secret')}; shop=${value}`))
     t.true(await isAnn(port, `csrf=s:${sign(`${id}.token`, secret)}; shop=${value}`))
+  })
+}
+
+/** Sites whose handler sets a second signed cookie with the session id, if the path has `copy`. */
+const COPYING: readonly (readonly [string, Serve])[] = [
+  [
+    'express-session',
+    (t, cluster, name) => {
+      const options = { name, store: new TribelineStore({ cluster }), secret, resave: false, saveUninitialized: false }
+      return serveWith(t, expressSession(options), (req, bag) => {
+        if (req.url.includes('copy')) req.res!.cookie('copy', `s:${sign(req.sessionID, 'another secret')}`)
+        return handle(req.url, bag)
+      })
+    },
+  ],
+  ...[fastifySession, fastifySession112].flatMap((library, at) =>
+    [true, false].map((rolling): [string, Serve] => [
+      `@fastify/session 11.${at + 1} with rolling: ${rolling}`,
+      async (t, cluster, cookieName) => {
+        const app = fastify({ forceCloseConnections: true })
+        const store = new FastifySessionStore({ cluster })
+        await app.register(routeCookie, { cluster, secret })
+        await app.register(fastifyCookie)
+        await app.register(library, { secret, store, cookieName, rolling, cookie: { secure: false } })
+        app.get('/*', async (request, reply) => {
+          const { session } = request as unknown as { session: Bag }
+          if (request.url.includes('copy')) reply.setCookie('copy', sign(session.sessionId as string, secret))
+          return handle(request.url, session)
+        })
+        await app.listen({ port: 0, host: '127.0.0.1' })
+        t.teardown(() => app.close())
+        return portWithoutTimeouts(app.server)
+      },
+    ]),
+  ),
+]
+
+for (const [title, serve] of COPYING) {
+  test(`${title}: a second signed cookie that the application sets does not close the session`, async t => {
+    const cluster = oneManager()
+    const [shop, restarted, office] = await Promise.all(['shop', 'shop', 'office'].map(name => serve(t, cluster, name)))
+    await logIn(cluster, shop!, 'shop')
+    for (const paths of [['/login-and-copy'], ['/login', '/copy']]) {
+      const browser = new Browser(shop!)
+      for (const path of paths) await browser.get(path)
+      const [value, copy] = ['shop', 'copy'].map(name => browser.cookies.get(name))
+      t.truthy(copy)
+      for (const port of [shop!, restarted!]) t.true(await isAnn(port, `shop=${value}; copy=${copy}`), paths.join())
+      for (const _ of ['first', 'again']) t.false(await isAnn(office!, `shop=${value}; copy=${copy}; office=${value}`))
+    }
   })
 }
 

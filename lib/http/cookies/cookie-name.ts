@@ -1,15 +1,24 @@
+import { parseCookie } from 'cookie'
 import { encodeText, isTextOf } from '../../channel/wire/text.js'
 import type { Session } from '../../sessions/session/session.js'
+import { pairOf } from './shared-caches.js'
 
 /**
- * Reserved attribute: the name of the only cookie that opens the session. Applications of a cluster sign with the same key, so a
+ * Reserved attribute: the name of the cookie that opens the session. Applications of a cluster sign with the same key, so a
  * client could otherwise rename the cookie of one application, and use it in another.
  */
 const NAME = '\u0000name'
+/** Begins a reserved attribute for each other cookie in which the application has sent the signed id. */
+const COPY = '\u0000name:'
 
 /** Ties a session to the name of its cookie, with its next write. */
 export function bindToCookie(session: Session, name: string): void {
   session.setReserved(NAME, encodeText(name))
+}
+
+/** Lets a second cookie open the session, from its next write on. */
+export function allowCookie(session: Session, name: string): void {
+  session.setReserved(COPY + name, new Uint8Array(1))
 }
 
 /** Whether the session is tied to this name. */
@@ -20,16 +29,21 @@ export function isBoundTo(session: Session, name: string): boolean {
 
 /** Whether a cookie with this name may open the session. A session that began without a cookie opens under any name. */
 export function opensUnder(session: Session, name: string): boolean {
-  return session.reserved(NAME) === undefined || isBoundTo(session, name)
+  return session.reserved(NAME) === undefined || isBoundTo(session, name) || session.reserved(COPY + name) !== undefined
 }
 
 /** Whether a value is that of a library's session cookie. express-session and @fastify/session do not tell a store the name. */
 export type CookieTest = (value: string) => boolean
 
 /** The names of the cookies that pass the test. */
-export function namesWith(cookies: object | null | undefined, test: CookieTest): string[] {
+function namesWith(cookies: object | null | undefined, test: CookieTest): string[] {
   const all = (cookies ?? {}) as Record<string, unknown>
   return Object.keys(all).filter(name => typeof all[name] === 'string' && test(all[name]))
+}
+
+/** The same for `Set-Cookie` values. */
+export function namesSetBy(cookies: readonly string[], test: CookieTest): string[] {
+  return namesWith(parseCookie(cookies.map(pairOf).join(';')), test)
 }
 
 /** Whether all cookies that pass the test may open the session. A store cannot know which of them its library has read. */

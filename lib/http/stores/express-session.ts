@@ -19,6 +19,7 @@ import { keepAliveDuring, useBriefly } from '../requests/use/running-accesses.js
 import { withCallback } from '../requests/use/session-callbacks.js'
 import type { Callback } from './callbacks.js'
 import { getInTurn, queueOfStore } from './callbacks.js'
+import { allowCopies } from './cookie-copies.js'
 import { LearnedName } from './learned-name.js'
 import { checkMigrate, type MigrateOptions } from './migrate/options.js'
 import { isChanged } from './migrate/store-calls.js'
@@ -226,7 +227,11 @@ export class TribelineStore extends Store {
     // express-session would make its headers while the old store is written. Their cookies must name the write in the cluster.
     const saveChanges = (): void =>
       void (req.session && isChanged(this.#stored, req.session as never) && saveEarly(req))
-    if (res !== undefined) guardResponse(res, () => saveEarly(req), this.#stored.migrates ? saveChanges : undefined)
+    const current = () => ({ data: req.session, view: viewOf(req.session), test: cookieWith(req.sessionID) })
+    if (res !== undefined) {
+      allowCopies(this.#stored, res, current)
+      guardResponse(res, () => saveEarly(req), this.#stored.migrates ? saveChanges : undefined)
+    }
     if (typeof req.sessionID === 'string') this.#stored.guards.guardCookie(res, req.sessionID, view)
     return res
   }

@@ -1,8 +1,6 @@
 import type { ServerResponse } from 'node:http'
-import { parseCookie } from 'cookie'
 import type { Session } from '../../sessions/session/session.js'
-import { bindToCookie, type CookieTest, isBoundTo, namesWith } from '../cookies/cookie-name.js'
-import { pairOf } from '../cookies/shared-caches.js'
+import { bindToCookie, type CookieTest, isBoundTo, namesSetBy } from '../cookies/cookie-name.js'
 import { headersOf } from '../requests/respond/node-headers.js'
 import { settle } from './callbacks.js'
 import type { StoredSessions } from './stored-sessions.js'
@@ -33,7 +31,7 @@ export class LearnedName {
     if (res === undefined) return undefined
     const presumed = this.#varies ? undefined : this.#name
     res.once('close', () => {
-      const [name, other] = namesWith(parseCookie(headersOf(res).getSetCookie().map(pairOf).join(';')), test)
+      const [name, other] = namesSetBy(headersOf(res).getSetCookie(), test)
       if (name === undefined || other !== undefined || name === presumed) return
       this.#varies ||= (this.#name ?? name) !== name
       this.#name = name

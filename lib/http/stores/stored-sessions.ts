@@ -159,6 +159,11 @@ export class StoredSessions<R = never> {
     return this.#prefix + sid
   }
 
+  /** The reverse of {@link idOf}. */
+  sidOf(id: string): string {
+    return id.slice(this.#prefix.length)
+  }
+
   /** Whether `endAll` has named this session, although it has not ended yet. */
   isRevoked(view: Session): boolean {
     return this.#started.users?.isRevoked(view) === true
@@ -256,17 +261,17 @@ export class StoredSessions<R = never> {
       const old = base ?? this.find(sid)
       return { view, receipt: old?.isInvalidated === false ? old.invalidate() : undefined }
     }
-    const committed = this.logins.commit(view, this.#send)
-    if (committed === undefined && saving.isPassive !== true) view.touch()
-    const receipt = committed && this.#readable(committed, view, saving.res)
+    const receipt = this.commit(view, saving.res)
+    if (receipt === undefined && saving.isPassive !== true) view.touch()
     // A cache may learn of the end only from this write.
     return { view, receipt: hasNextUser ? receipt?.then(() => this.#checkLogin(view)) : receipt }
   }
 
-  /** Without `routeCookie`, the client's next request names no write. So the receipt waits until every member can read it. */
-  #readable(receipt: Promise<unknown>, view: Session, res: ServerResponse | undefined): Promise<unknown> {
-    if (res?.req === undefined || !view.hasWrittenData || isResponseOver(res) || visitOf(res.req).isRouted)
-      return receipt
+  /** Writes a view. Without `routeCookie`, the client's next request names no write. So the receipt waits until every member can read it. */
+  commit(view: Session, res: ServerResponse | undefined): Promise<unknown> | undefined {
+    const receipt = this.logins.commit(view, this.#send)
+    if (receipt === undefined || res?.req === undefined) return receipt
+    if (!view.hasWrittenData || isResponseOver(res) || visitOf(res.req).isRouted) return receipt
     const owners = this.sessions.history.awaitOwners(view.id, [], {
       kind: 'unnamed',
       caches: 'ignore',
@@ -369,7 +374,7 @@ export class StoredSessions<R = never> {
 
   /** The ids of all sessions of this store, in the whole cluster. Rejects with a SessionUnavailableError if some may be missing. */
   ids(): string[] | Promise<string[]> {
-    const sidsOf = (ids: Iterable<string>): string[] => [...ids].map(id => id.slice(this.#prefix.length))
+    const sidsOf = (ids: Iterable<string>): string[] => [...ids].map(id => this.sidOf(id))
     const ids = this.sessions.scan(this.#prefix)
     return ids instanceof Promise ? ids.then(sidsOf) : sidsOf(ids).filter(sid => this.find(sid) !== undefined)
   }
@@ -377,7 +382,7 @@ export class StoredSessions<R = never> {
   /** Calls `visit` for each of them, and waits for its results. Rejects as {@link ids} does. */
   visitAll(visit: (sid: string, view: Session) => unknown): Promise<void> {
     return this.sessions.visitAll(this.#prefix, id => {
-      const sid = id.slice(this.#prefix.length)
+      const sid = this.sidOf(id)
       const view = this.find(sid)
       return view === undefined ? undefined : visit(sid, view)
     })
