@@ -54,7 +54,7 @@ export interface Member {
   readonly isSessionServer?: true
   /** Set if it has started with `sessions.weight` 0, so that no member needs its sessions. @internal */
   readonly hasNoWeight?: true
-  /** Set if it runs release 0.9.0, which stores a map only with its option `persist`. @internal */
+  /** Set if it runs release 0.9.0. @internal */
   readonly isEarlierRelease?: true
 }
 
