@@ -6,6 +6,7 @@ import { sign } from 'cookie-signature'
 import type { RequestHandler } from 'express'
 import expressSession from 'express-session'
 import fastify from 'fastify'
+import sinon from 'sinon'
 import { isBoundTo, opensUnder } from '../../lib/http/cookies/cookie-name.js'
 import { TribelineStore } from '../../lib/http/express.js'
 import { upgradeSession as upgradeDropIn } from '../../lib/http/express-session.js'
@@ -160,10 +161,13 @@ for (const [title, serve] of COPYING) {
   test(`${title}: a second signed cookie that the application sets does not close the session`, async t => {
     const cluster = oneManager()
     const [shop, restarted, office] = await Promise.all(['shop', 'shop', 'office'].map(name => serve(t, cluster, name)))
-    await logIn(cluster, shop!, 'shop')
-    for (const paths of [['/login-and-copy'], ['/login', '/copy']]) {
+    // The store learns the name of its cookie from the second of these.
+    for (const paths of [['/login-and-copy'], ['/login', '/copy'], ['/login-and-copy']]) {
       const browser = new Browser(shop!)
-      for (const path of paths) await browser.get(path)
+      for (const path of paths) {
+        await browser.get(path)
+        while ([...cluster.sessions].some(one => opensUnder(one, 'another'))) await nextTurn()
+      }
       const [value, copy] = ['shop', 'copy'].map(name => browser.cookies.get(name))
       t.truthy(copy)
       for (const port of [shop!, restarted!]) t.true(await isAnn(port, `shop=${value}; copy=${copy}`), paths.join())
@@ -171,6 +175,17 @@ for (const [title, serve] of COPYING) {
     }
   })
 }
+
+test('beside release 0.9.0, which records no second cookie, a store ties no session to a name', async t => {
+  const cluster = oneManager()
+  const port = await COPYING[0]![1](t, cluster, 'shop')
+  await logIn(cluster, port, 'shop')
+  sinon.stub(cluster.sessions.history, 'hasEarlierRelease').get(() => true)
+  const browser = new Browser(port)
+  await browser.get('/login')
+  const value = browser.cookies.get('shop')
+  t.true(await isAnn(port, `shop=${value}; copy=${value}`))
+})
 
 test('a store finds a renamed cookie that only an earlier middleware has decoded', async t => {
   const cluster = oneManager()

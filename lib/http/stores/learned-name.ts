@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import type { Session } from '../../sessions/session/session.js'
-import { bindToCookie, type CookieTest, isBoundTo, namesSetBy } from '../cookies/cookie-name.js'
+import { allowCookie, bindToCookie, type CookieTest, isBoundTo, namesSetBy } from '../cookies/cookie-name.js'
 import { headersOf } from '../requests/respond/node-headers.js'
 import { settle } from './callbacks.js'
 import type { StoredSessions } from './stored-sessions.js'
@@ -28,22 +28,27 @@ export class LearnedName {
 
   /** Call it before a request saves a new session. Returns the name to save with it. */
   for(res: ServerResponse | undefined, sid: string, test: CookieTest): string | undefined {
-    if (res === undefined) return undefined
+    // Release 0.9.0 would not record a second cookie; see `allowCopies`.
+    if (res === undefined || this.#stored.start.now?.sessions.history.hasEarlierRelease) return undefined
     const presumed = this.#varies ? undefined : this.#name
     res.once('close', () => {
-      const [name, other] = namesSetBy(headersOf(res).getSetCookie(), test)
-      if (name === undefined || other !== undefined || name === presumed) return
-      this.#varies ||= (this.#name ?? name) !== name
-      this.#name = name
-      const bind = (): Promise<unknown> | undefined => this.#bind(this.#stored.find(sid), name)
+      const names = namesSetBy(headersOf(res).getSetCookie(), test)
+      const [name, ...others] = names
+      if (name === undefined || (presumed !== undefined && names.includes(presumed))) return
+      if (others.length === 0) {
+        this.#varies ||= (this.#name ?? name) !== name
+        this.#name = name
+      }
+      const bind = (): Promise<unknown> | undefined => this.#bind(this.#stored.find(sid), name, others)
       settle(this.#stored, { sid }, () => {}, bind)
     })
     return presumed
   }
 
-  #bind(session: Session | undefined, name: string): Promise<unknown> | undefined {
+  #bind(session: Session | undefined, name: string, others: readonly string[]): Promise<unknown> | undefined {
     if (session === undefined || isBoundTo(session, name)) return undefined
     bindToCookie(session, name)
+    for (const other of others) allowCookie(session, other)
     return this.#stored.sessions.manager.commit(session, { detect: 'set' })
   }
 }
