@@ -130,7 +130,8 @@ const COPYING: readonly (readonly [string, Serve])[] = [
     (t, cluster, name) => {
       const options = { name, store: new TribelineStore({ cluster }), secret, resave: false, saveUninitialized: false }
       return serveWith(t, expressSession(options), (req, bag) => {
-        if (req.url.includes('copy')) req.res!.cookie('copy', `s:${sign(req.sessionID, 'another secret')}`)
+        if (req.url.includes('copy'))
+          for (const id of ['replaced', req.sessionID]) req.res!.cookie('copy', `s:${sign(id, 'another secret')}`)
         return handle(req.url, bag)
       })
     },
@@ -175,6 +176,21 @@ for (const [title, serve] of COPYING) {
     }
   })
 }
+
+test('a store records a second cookie even if the session is tied to its name only later', async t => {
+  const cluster = oneManager()
+  const port = await COPYING[0]![1](t, cluster, 'shop')
+  const value = await logIn(cluster, port, 'shop')
+  const bind = async (name: Uint8Array | undefined): Promise<void> => {
+    const [session] = cluster.sessions
+    session!.setReserved('\u0000name', name)
+    await cluster.sessions.commit(session!)
+  }
+  await bind(undefined)
+  await httpGet(port, '/copy', { cookie: `shop=${value}` })
+  await bind(Buffer.from('shop'))
+  t.true(await isAnn(port, `shop=${value}; copy=${value}`))
+})
 
 test('beside release 0.9.0, which records no second cookie, a store ties no session to a name', async t => {
   const cluster = oneManager()

@@ -27,23 +27,29 @@ export function isBoundTo(session: Session, name: string): boolean {
   return bound !== undefined && isTextOf(bound, name)
 }
 
+/** Whether the session has recorded this name, as that of its cookie or of a second one. */
+export function hasCookie(session: Session, name: string): boolean {
+  return isBoundTo(session, name) || session.reserved(COPY + name) !== undefined
+}
+
 /** Whether a cookie with this name may open the session. A session that began without a cookie opens under any name. */
 export function opensUnder(session: Session, name: string): boolean {
-  return session.reserved(NAME) === undefined || isBoundTo(session, name) || session.reserved(COPY + name) !== undefined
+  return session.reserved(NAME) === undefined || hasCookie(session, name)
 }
 
 /** Whether a value is that of a library's session cookie. express-session and @fastify/session do not tell a store the name. */
 export type CookieTest = (value: string) => boolean
 
 /** The names of the cookies that pass the test. */
-function namesWith(cookies: object | null | undefined, test: CookieTest): string[] {
+export function namesWith(cookies: object | null | undefined, test: CookieTest): string[] {
   const all = (cookies ?? {}) as Record<string, unknown>
   return Object.keys(all).filter(name => typeof all[name] === 'string' && test(all[name]))
 }
 
 /** The same for `Set-Cookie` values. */
 export function namesSetBy(cookies: readonly string[], test: CookieTest): string[] {
-  return namesWith(parseCookie(cookies.map(pairOf).join(';')), test)
+  // A response can set one name twice, as before and after `regenerate`.
+  return [...new Set(cookies.flatMap(cookie => namesWith(parseCookie(pairOf(cookie)), test)))]
 }
 
 /** Whether all cookies that pass the test may open the session. A store cannot know which of them its library has read. */

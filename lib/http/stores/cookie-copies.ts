@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import type { Session } from '../../sessions/session/session.js'
-import { allowCookie, type CookieTest, namesSetBy, opensUnder } from '../cookies/cookie-name.js'
+import { allowCookie, type CookieTest, hasCookie, namesSetBy, namesWith, opensUnder } from '../cookies/cookie-name.js'
 import { nameOf } from '../cookies/shared-caches.js'
 import { beforeHeaders, cookiesOf } from '../requests/respond/node-headers.js'
 import { settle } from './callbacks.js'
@@ -13,6 +13,8 @@ interface Current {
   readonly data: object
   readonly view: Session | undefined
   readonly test: CookieTest
+  /** The request's cookies, if the library sends even a renamed one back. */
+  readonly sent?: object | null | undefined
 }
 
 /**
@@ -24,9 +26,11 @@ export function allowCopies(stored: StoredSessions<never>, res: ServerResponse, 
     const cookies = cookiesOf(res, args)
     const current = cookies.length > 0 ? get() : undefined
     if (current?.view === undefined) return
-    const { data, view, test } = current
-    const others = cookies.filter(cookie => !opensUnder(view, nameOf(cookie)))
-    const names = namesSetBy(others, test)
+    const { data, view, test, sent } = current
+    // `LearnedName` sees to a new session without a name. But the client's next request can overtake that write.
+    const isKnown = view.isNew ? opensUnder : hasCookie
+    const others = cookies.filter(cookie => !isKnown(view, nameOf(cookie)))
+    const names = namesSetBy(others, test).filter(name => !namesWith(sent, test).includes(name))
     if (names.length === 0) return
     const write = (): Promise<unknown> | undefined => {
       if (!view.isValid) return undefined

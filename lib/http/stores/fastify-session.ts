@@ -123,28 +123,21 @@ function isMissed({ guards }: StoredSessions<FastifyRequest>, cookie: string): b
 export function guardRequests(app: FastifyInstance): void {
   // The store loads without a request, and earlier hooks may have trusted the session. So the request cannot go on with an empty one.
   app.addHook('preParsing', (request, _reply, _payload, done) => {
-    done(
-      opens(request) ? null : Object.assign(new Error('The session began under another cookie'), { statusCode: 403 }),
-    )
+    const { session, sessionStore, cookies } = request as StoreRequest
+    const view = storedBy.has(sessionStore as object) && session ? carriedBy(session) : undefined
+    const opens = view === undefined || opensWith(view, cookies, cookieOf(session as Ids))
+    done(opens ? null : Object.assign(new Error('The session began under another cookie'), { statusCode: 403 }))
   })
   app.addHook('onSend', (request, reply, _payload, done) => {
     const stored = storedBy.get((request as StoreRequest).sessionStore as object)
     if (stored === undefined) return done()
     if (!visitOf(request.raw).arrival) guardChange(stored, request, reply.raw)
     allowCopies(stored, reply.raw, () => {
-      const { session } = request as StoreRequest
-      // The library also sends a renamed cookie back.
-      return session && opens(request) ? { data: session, view: viewIn(session), test: cookieOf(session) } : undefined
+      const { session, cookies } = request as StoreRequest
+      return session ? { data: session, view: viewIn(session), test: cookieOf(session), sent: cookies } : undefined
     })
     done()
   })
-}
-
-/** Whether the cookies of a request may open its session. */
-function opens(request: FastifyRequest): boolean {
-  const { session, sessionStore, cookies } = request as StoreRequest
-  const view = storedBy.has(sessionStore as object) ? viewIn(session) : undefined
-  return view === undefined || opensWith(view, cookies, cookieOf(session as Ids))
 }
 
 function cookiesOf({ cookies }: StoreRequest): string[] {
