@@ -17,6 +17,7 @@ const HEDGE_MS = 300
 /** If no owner could respond, all owners are asked again after this time. */
 const AGAIN_MS = 100
 const WITHIN_MS = 2_500
+/** The least time for a cross-check. */
 const CROSS_CHECK_MS = 1_000
 /** How long an owner waits for a write that the client has seen. */
 const CATCH_UP_MS = 250
@@ -265,8 +266,9 @@ class Load {
     this.#isOver = true
     const request = { ...this.#deps.request, key: record.key, seen: [creationDot(record.key)] }
     const to = partitions.owners(request.partition).flatMap(({ id }) => (id === from ? [] : [id]))
+    const timeoutMs = Math.max(CROSS_CHECK_MS, this.#limit.leftMs)
     // It rejects if this member has left the group.
-    const result = await rpc.request(request, { to, timeoutMs: CROSS_CHECK_MS }).catch(() => undefined)
+    const result = await rpc.request(request, { to, timeoutMs }).catch(() => undefined)
     const responses = [own(request), ...(result?.replies ?? []).map(({ value }) => value as LoadResponse | undefined)]
     const hasEnded = responses.some(response => response?.kind === 'gone')
     const reasons = result?.missing.map(({ reason }) => reason) ?? []

@@ -41,9 +41,10 @@ test('an owner that was cut off shows the others no session that ended meanwhile
   t.deepEqual(await answers(sim, 'web', users), ['absent'])
 })
 
-for (const [fault, answer] of [
-  ['crash', 'shown'],
-  ['pause', 'unavailable'],
+for (const [fault, answer, withinMs] of [
+  ['crash', 'shown', 1_500],
+  ['short pause', 'shown', 2_000],
+  ['pause', 'unavailable', 2_700],
 ] as const) {
   test(`after the ${fault} of the owner that should check the record of a returned one, the session is ${answer}`, async t => {
     const sim = await startGroup('backup', ['a', 'b', 'web'])
@@ -56,8 +57,9 @@ for (const [fault, answer] of [
     sim.pause('b')
     const beganMs = sim.sim.now
     if (fault === 'crash') sim.sim.schedule(500, 'crash', 'b', () => sim.crash('b'))
+    if (fault === 'short pause') sim.sim.schedule(1_500, 'resume', 'web', () => sim.resume('b'))
     t.deepEqual(await answers(sim, 'web', users), [answer])
-    t.true(sim.sim.now - beganMs < 1_500, `${sim.sim.now - beganMs} ms`)
+    t.true(sim.sim.now - beganMs < withinMs, `${sim.sim.now - beganMs} ms`)
   })
 }
 
