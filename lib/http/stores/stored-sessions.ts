@@ -267,7 +267,7 @@ export class StoredSessions<R = never> {
     return { view, receipt: hasNextUser ? receipt?.then(() => this.#checkLogin(view)) : receipt }
   }
 
-  /** Writes a view. Without `routeCookie`, the client's next request names no write. So the receipt waits until every member can read it. */
+  /** Without `routeCookie`, the client's next request names no write. So the receipt waits until every member can read it. */
   commit(view: Session, res: ServerResponse | undefined): Promise<unknown> | undefined {
     const receipt = this.logins.commit(view, this.#send)
     if (receipt === undefined || res?.req === undefined) return receipt
