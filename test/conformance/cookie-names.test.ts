@@ -3,15 +3,16 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import fastifyCookie from '@fastify/cookie'
 import test, { type ExecutionContext } from 'ava'
 import { sign } from 'cookie-signature'
-import type { RequestHandler } from 'express'
+import type { Request, RequestHandler, Response } from 'express'
 import expressSession from 'express-session'
 import fastify from 'fastify'
 import sinon from 'sinon'
-import { isBoundTo, opensUnder } from '../../lib/http/cookies/cookie-name.js'
+import { hasCookie, isBoundTo, opensUnder } from '../../lib/http/cookies/cookie-name.js'
 import { TribelineStore } from '../../lib/http/express.js'
 import { upgradeSession as upgradeDropIn } from '../../lib/http/express-session.js'
 import { FastifySessionStore, routeCookie } from '../../lib/http/fastify.js'
 import { upgradeSession } from '../../lib/http/index.js'
+import { beforeHeaders } from '../../lib/http/requests/respond/node-headers.js'
 import { httpGet, portWithoutTimeouts } from '../helpers/http-client.js'
 import { type ManagerFixture, oneManager } from '../helpers/session-managers.js'
 import { Browser } from './adapter-suite.js'
@@ -192,13 +193,103 @@ test('a store records a second cookie even if the session is tied to its name on
   t.true(await isAnn(port, `shop=${value}; copy=${value}`))
 })
 
+const copyOf = (req: Request): Response => req.res!.cookie('copy', `s:${sign(req.sessionID, 'another secret')}`)
+
+/** A site with express-session, and with middleware before and after it. */
+function serveBetween(
+  t: ExecutionContext,
+  cluster: ManagerFixture,
+  before: (req: Request) => unknown,
+  after: typeof before,
+) {
+  const store = new TribelineStore({ cluster })
+  const session = expressSession({ name: 'shop', store, secret, resave: false, saveUninitialized: false })
+  const all: RequestHandler = (req, res, next) => {
+    before(req)
+    session(req, res, async () => {
+      await after(req)
+      next()
+    })
+  }
+  return serveWith(t, all, (req, bag) => handle(req.url, bag))
+}
+
+/** Whether the request that follows a login at once has its user. */
+async function staysLoggedIn(port: number): Promise<boolean> {
+  const browser = new Browser(port)
+  await browser.get('/login')
+  return (await browser.get('/')).text.includes('"ann"')
+}
+
+for (const odd of ['aborted', 'insecure']) {
+  test(`an ${odd} response that has only the second cookie does not break later logins`, async t => {
+    const closed = Promise.withResolvers<void>()
+    const after = async (req: Request): Promise<void> => {
+      copyOf(req)
+      if (req.url !== '/login-oddly') return
+      // express-session sets no secure cookie over plain HTTP.
+      req.session.cookie.secure = odd === 'insecure'
+      await new Promise(done => req.session.save(done))
+      req.res!.once('close', closed.resolve)
+      if (odd === 'insecure') return
+      req.socket.destroy()
+      await closed.promise
+    }
+    const port = await serveBetween(t, oneManager(), () => {}, after)
+    await Promise.allSettled([httpGet(port, '/login-oddly', {}), closed.promise])
+    for (const _ of ['first', 'later']) t.true(await staysLoggedIn(port))
+  })
+}
+
+test('a store records a second cookie that a hook of earlier middleware sets', async t => {
+  const cluster = oneManager()
+  let setsCopy = false
+  const before = (req: Request): void => beforeHeaders(req.res!, () => setsCopy && copyOf(req))
+  const port = await serveBetween(t, cluster, before, () => {})
+  const value = await logIn(cluster, port, 'shop')
+  setsCopy = true
+  t.true(await staysLoggedIn(port))
+  t.true(await isAnn(port, `shop=${value}`))
+  t.true(await isAnn(port, `shop=${value}; copy=${value}`))
+})
+
+test('a renamed cookie that express-session sends back is not recorded while the session is tied to no name', async t => {
+  const cluster = oneManager()
+  const value = await logIn(cluster, await COPYING[0]![1](t, cluster, 'shop'), 'shop')
+  const [session] = cluster.sessions
+  session!.setReserved('\u0000name', undefined)
+  await cluster.sessions.commit(session!)
+  const store = new TribelineStore({ cluster })
+  const office = expressSession({
+    name: 'office',
+    store,
+    secret,
+    rolling: true,
+    resave: false,
+    saveUninitialized: false,
+  })
+  t.true(await isAnn(await serveWith(t, office, (req, bag) => handle(req.url, bag)), `office=${value}`))
+  t.false(hasCookie(cluster.sessions.find(session!.id)!, 'office'))
+})
+
+for (const [title, serve] of COPYING) {
+  test(`${title}: during a rollback, a second cookie that release 0.9.0 has set does not close the session`, async t => {
+    const cluster = oneManager()
+    const port = await serve(t, cluster, 'shop')
+    const value = await logIn(cluster, port, 'shop')
+    sinon.stub(cluster.sessions.history, 'hasEarlierRelease').get(() => true)
+    t.true(await isAnn(port, `shop=${value}; copy=${value}`))
+  })
+}
+
 test('beside release 0.9.0, which records no second cookie, a store ties no session to a name', async t => {
   const cluster = oneManager()
   const port = await COPYING[0]![1](t, cluster, 'shop')
   await logIn(cluster, port, 'shop')
-  sinon.stub(cluster.sessions.history, 'hasEarlierRelease').get(() => true)
+  const earlier = sinon.stub(cluster.sessions.history, 'hasEarlierRelease').get(() => true)
   const browser = new Browser(port)
   await browser.get('/login')
+  earlier.restore()
   const value = browser.cookies.get('shop')
   t.true(await isAnn(port, `shop=${value}; copy=${value}`))
 })

@@ -52,7 +52,7 @@ export function namesSetBy(cookies: readonly string[], test: CookieTest): string
   return [...new Set(cookies.flatMap(cookie => namesWith(parseCookie(pairOf(cookie)), test)))]
 }
 
-/** Whether all cookies that pass the test may open the session. A store cannot know which of them its library has read. */
-export function opensWith(session: Session, cookies: object | null | undefined, test: CookieTest): boolean {
-  return namesWith(cookies, test).every(name => opensUnder(session, name))
+/** Whether all these cookies may open the session. A store cannot know which of them its library has read. */
+export function opensUnderAll(session: Session, names: readonly string[]): boolean {
+  return names.every(name => opensUnder(session, name))
 }

@@ -1,10 +1,11 @@
 import type { ServerResponse } from 'node:http'
 import type { Session } from '../../sessions/session/session.js'
-import { allowCookie, type CookieTest, hasCookie, namesSetBy, namesWith, opensUnder } from '../cookies/cookie-name.js'
+import { allowCookie, type CookieTest, hasCookie, namesSetBy, opensUnder } from '../cookies/cookie-name.js'
 import { nameOf } from '../cookies/shared-caches.js'
-import { beforeHeaders, cookiesOf } from '../requests/respond/node-headers.js'
+import { headersOf } from '../requests/respond/node-headers.js'
 import { settle } from './callbacks.js'
-import { holdOutput } from './response-guard.js'
+import { afterHeaders } from './response-guard.js'
+import { visitOf } from './store-visit.js'
 import type { StoredSessions } from './stored-sessions.js'
 import { remember } from './stored-view.js'
 
@@ -13,31 +14,32 @@ interface Current {
   readonly data: object
   readonly view: Session | undefined
   readonly test: CookieTest
-  /** The request's cookies, if the library sends even a renamed one back. */
-  readonly sent?: object | null | undefined
+  /** The names under which the request has sent the id. A library sends even a renamed cookie back. */
+  sent(): readonly string[]
 }
 
 /**
- * If the application sets a second signed cookie with the session id, the session opens under that name too. Otherwise, a store would
- * take that cookie for a renamed one. The write precedes the headers, so that `routeCookie` names it.
+ * Lets a session open under each name with which the response sends its signed id. Otherwise, a store would take a second cookie of
+ * the application for a renamed one. The response waits for that write.
  */
 export function allowCopies(stored: StoredSessions<never>, res: ServerResponse, get: () => Current | undefined): void {
-  beforeHeaders(res, args => {
-    const cookies = cookiesOf(res, args)
-    const current = cookies.length > 0 ? get() : undefined
-    if (current?.view === undefined) return
+  afterHeaders(res, () => {
+    const current = res.hasHeader('set-cookie') ? get() : undefined
+    if (current?.view === undefined) return undefined
     const { data, view, test, sent } = current
     // `LearnedName` sees to a new session without a name. But the client's next request can overtake that write.
     const isKnown = view.isNew ? opensUnder : hasCookie
+    const cookies = headersOf(res).getSetCookie()
     const others = cookies.filter(cookie => !isKnown(view, nameOf(cookie)))
-    const names = namesSetBy(others, test).filter(name => !namesWith(sent, test).includes(name))
-    if (names.length === 0) return
+    const names = namesSetBy(others, test).filter(name => !sent().includes(name))
+    if (names.length === 0) return undefined
     const write = (): Promise<unknown> | undefined => {
       if (!view.isValid) return undefined
       for (const name of names) allowCookie(view, name)
       remember(data, view)
       return stored.commit(view, res)
     }
-    holdOutput(res, new Promise(done => settle(stored, { sid: stored.sidOf(view.id), view }, done, write)))
+    const written = new Promise(done => settle(stored, { sid: stored.sidOf(view.id), view }, done, write))
+    return written.then(() => visitOf(res.req).afterLateWrite?.())
   })
 }

@@ -9,7 +9,7 @@ import { pick } from '../../base/options.js'
 import { warn } from '../../base/warnings.js'
 import { SendError } from '../../channel/send-error.js'
 import type { Session } from '../../sessions/session/session.js'
-import { type CookieTest, opensWith } from '../cookies/cookie-name.js'
+import { type CookieTest, namesWith, opensUnderAll } from '../cookies/cookie-name.js'
 import { callAfter, callAfterInput } from '../requests/after-wait.js'
 import { methodsOf, nodeResponseOf } from '../requests/carriers/node-hooks.js'
 import { urlOf } from '../requests/carriers/node-request.js'
@@ -179,7 +179,7 @@ export class TribelineStore extends Store {
   /** As in express-session. The new object also remembers the state that its changes are compared with. */
   override createSession(req: Request, data: SessionData): ExpressSession & SessionData {
     const view = viewOf(data)
-    if (view !== undefined && !isOpenTo(view, req)) {
+    if (view !== undefined && !opensUnderAll(view, namesSentBy(req)) && this.#stored.checksCookieNames) {
       this.#generate?.(req)
       return req.session as ExpressSession & SessionData
     }
@@ -227,7 +227,12 @@ export class TribelineStore extends Store {
     // express-session would make its headers while the old store is written. Their cookies must name the write in the cluster.
     const saveChanges = (): void =>
       void (req.session && isChanged(this.#stored, req.session as never) && saveEarly(req))
-    const current = () => ({ data: req.session, view: viewOf(req.session), test: cookieWith(req.sessionID) })
+    const current = () => ({
+      data: req.session,
+      view: viewOf(req.session),
+      test: cookieWith(req.sessionID),
+      sent: () => namesSentBy(req),
+    })
     if (res !== undefined) {
       allowCopies(this.#stored, res, current)
       guardResponse(res, () => saveEarly(req), this.#stored.migrates ? saveChanges : undefined)
@@ -270,10 +275,10 @@ function cookieWith(sid: string): CookieTest {
   return value => value.slice(0, value.lastIndexOf('.')).endsWith(`s:${sid}`)
 }
 
-/** express-session also reads the cookies of cookie-parser, which decodes JSON in them. */
-function isOpenTo(view: Session, { headers, cookies, sessionID }: Request): boolean {
+/** The names of a request's cookies with its session id. express-session also reads those of cookie-parser, which decodes JSON. */
+function namesSentBy({ headers, cookies, sessionID }: Request): string[] {
   const test = cookieWith(sessionID)
-  return opensWith(view, parseCookie(headers?.cookie ?? ''), test) && opensWith(view, cookies, test)
+  return [...namesWith(parseCookie(headers?.cookie ?? ''), test), ...namesWith(cookies, test)]
 }
 
 /** See `StoreGuards.guardChange`. */

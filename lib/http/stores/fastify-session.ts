@@ -5,7 +5,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { SessionUnavailableError } from '../../base/errors.js'
 import { isAtOnce } from '../../sessions/session/receipts.js'
 import type { Session } from '../../sessions/session/session.js'
-import { opensWith } from '../cookies/cookie-name.js'
+import { namesWith, opensUnderAll } from '../cookies/cookie-name.js'
 import { nodeResponseOf } from '../requests/carriers/node-hooks.js'
 import { holdReply } from '../requests/respond/held-reply.js'
 import { isResponseOver } from '../requests/respond/held-response.js'
@@ -124,8 +124,12 @@ export function guardRequests(app: FastifyInstance): void {
   // The store loads without a request, and earlier hooks may have trusted the session. So the request cannot go on with an empty one.
   app.addHook('preParsing', (request, _reply, _payload, done) => {
     const { session, sessionStore, cookies } = request as StoreRequest
-    const view = storedBy.has(sessionStore as object) && session ? carriedBy(session) : undefined
-    const opens = view === undefined || opensWith(view, cookies, cookieOf(session as Ids))
+    const stored = storedBy.get(sessionStore as object)
+    const view = stored && session ? carriedBy(session) : undefined
+    const opens =
+      view === undefined ||
+      opensUnderAll(view, namesWith(cookies, cookieOf(session as Ids))) ||
+      !stored?.checksCookieNames
     done(opens ? null : Object.assign(new Error('The session began under another cookie'), { statusCode: 403 }))
   })
   app.addHook('onSend', (request, reply, _payload, done) => {
@@ -134,7 +138,9 @@ export function guardRequests(app: FastifyInstance): void {
     if (!visitOf(request.raw).arrival) guardChange(stored, request, reply.raw)
     allowCopies(stored, reply.raw, () => {
       const { session, cookies } = request as StoreRequest
-      return session ? { data: session, view: viewIn(session), test: cookieOf(session), sent: cookies } : undefined
+      if (!session) return undefined
+      const test = cookieOf(session)
+      return { data: session, view: viewIn(session), test, sent: () => namesWith(cookies, test) }
     })
     done()
   })
