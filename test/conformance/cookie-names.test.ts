@@ -241,6 +241,16 @@ for (const odd of ['aborted', 'insecure']) {
   })
 }
 
+test('a store records a second cookie before the headers are made, so that routeCookie can name that write', async t => {
+  const cluster = oneManager()
+  const recorded: boolean[] = []
+  const before = (req: Request): void =>
+    beforeHeaders(req.res!, () => recorded.push([...cluster.sessions].some(one => hasCookie(one, 'copy'))))
+  const port = await serveBetween(t, cluster, before, req => req.url === '/copy' && copyOf(req))
+  await httpGet(port, '/copy', { cookie: `shop=${await logIn(cluster, port, 'shop')}` })
+  t.deepEqual(recorded, [false, true])
+})
+
 test('a store records a second cookie that a hook of earlier middleware sets', async t => {
   const cluster = oneManager()
   let setsCopy = false

@@ -2,9 +2,9 @@ import type { ServerResponse } from 'node:http'
 import type { Session } from '../../sessions/session/session.js'
 import { allowCookie, type CookieTest, hasCookie, namesSetBy, opensUnder } from '../cookies/cookie-name.js'
 import { nameOf } from '../cookies/shared-caches.js'
-import { headersOf } from '../requests/respond/node-headers.js'
+import { beforeHeaders, cookiesOf } from '../requests/respond/node-headers.js'
 import { settle } from './callbacks.js'
-import { afterHeaders } from './response-guard.js'
+import { afterHeaders, holdOutput } from './response-guard.js'
 import { visitOf } from './store-visit.js'
 import type { StoredSessions } from './stored-sessions.js'
 import { remember } from './stored-view.js'
@@ -23,16 +23,16 @@ interface Current {
  * the application for a renamed one. The response waits for that write.
  */
 export function allowCopies(stored: StoredSessions<never>, res: ServerResponse, get: () => Current | undefined): void {
-  afterHeaders(res, () => {
-    const current = res.hasHeader('set-cookie') ? get() : undefined
-    if (current?.view === undefined) return undefined
+  const record = (args: unknown[] = []): void => {
+    const cookies = cookiesOf(res, args)
+    const current = cookies.length > 0 ? get() : undefined
+    if (current?.view === undefined) return
     const { data, view, test, sent } = current
     // `LearnedName` sees to a new session without a name. But the client's next request can overtake that write.
     const isKnown = view.isNew ? opensUnder : hasCookie
-    const cookies = headersOf(res).getSetCookie()
     const others = cookies.filter(cookie => !isKnown(view, nameOf(cookie)))
     const names = namesSetBy(others, test).filter(name => !sent().includes(name))
-    if (names.length === 0) return undefined
+    if (names.length === 0) return
     const write = (): Promise<unknown> | undefined => {
       if (!view.isValid) return undefined
       for (const name of names) allowCookie(view, name)
@@ -40,6 +40,11 @@ export function allowCopies(stored: StoredSessions<never>, res: ServerResponse, 
       return stored.commit(view, res)
     }
     const written = new Promise(done => settle(stored, { sid: stored.sidOf(view.id), view }, done, write))
-    return written.then(() => visitOf(res.req).afterLateWrite?.())
-  })
+    const readable = written.then(() => visitOf(res.req).afterLateWrite?.())
+    holdOutput(res, readable)
+  }
+  // HTTP/2 sends its headers at once, so `routeCookie` must name the write wherever it can.
+  beforeHeaders(res, record)
+  // express-session and the hooks of earlier middleware set their cookies only while the headers are made.
+  afterHeaders(res, record)
 }

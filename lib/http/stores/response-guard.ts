@@ -10,7 +10,7 @@ import {
   keepCorked,
   replaceResponse,
 } from '../requests/respond/held-response.js'
-import { guardHeaders, moveHeaders } from '../requests/respond/node-headers.js'
+import { guardHeaders } from '../requests/respond/node-headers.js'
 import { type OwnResponse, refusalOf, replaces, UNAVAILABLE } from '../requests/respond/refusal.js'
 import { ResponseOutlet } from '../requests/respond/response-outlet.js'
 import {
@@ -91,8 +91,8 @@ export function whenResponding(res: ServerResponse | undefined, run: () => void)
   guard.waiting = [...(guard.waiting ?? []), run]
 }
 
-/** Calls `run` when the headers are final. The client gets nothing before its result, which must not reject, has resolved. */
-export function afterHeaders(res: ServerResponse, run: () => Promise<unknown> | undefined): void {
+/** Calls `run` when the headers are final. It may call {@link holdOutput}. */
+export function afterHeaders(res: ServerResponse, run: () => void): void {
   guardOf(res).afterHeaders = run
 }
 
@@ -146,7 +146,7 @@ function guardOf(res: Guarded): ResponseGuard {
 class ResponseGuard {
   beforeEarlyHeaders: (() => void) | undefined
   beforeEnd: (() => void) | undefined
-  afterHeaders: (() => Promise<unknown> | undefined) | undefined
+  afterHeaders: (() => void) | undefined
   /** See {@link whenResponding}. */
   waiting: (() => void)[] | undefined
   cookies: readonly GuardedCookie[] = []
@@ -239,7 +239,6 @@ class ResponseGuard {
 
   #sendHead(args: unknown[]): ServerResponse {
     const res = this.#res
-    moveHeaders(res, args)
     const change = this.getChange?.(this.#refusal !== undefined)
     if (change !== undefined) guardHeaders(res, args, lateCookies(res, change))
     for (const cookie of this.cookies) guardHeaders(res, args, libraryCookies(res, cookie))
@@ -247,7 +246,7 @@ class ResponseGuard {
     // express-session sets its cookie only during that call.
     this.holdOutput(change && announce(res, change))
     this.holdOutput(change?.awaitLogout())
-    this.holdOutput(this.afterHeaders?.())
+    this.afterHeaders?.()
     return result
   }
 

@@ -62,7 +62,7 @@ function ownSetHeader(res: ServerResponse): ServerResponse['setHeader'] {
 }
 
 /** Takes the headers out of the arguments of `writeHead`, and sets them on the response. */
-export function moveHeaders(res: ServerResponse, args: unknown[]): void {
+function moveHeaders(res: ServerResponse, args: unknown[]): void {
   const at = args.findIndex(arg => typeof arg === 'object' && arg !== null)
   if (at === -1) return
   const given = args.splice(at, 1)[0] as object
