@@ -1,2 +1,2 @@
 /** The version in package.json, which members report to each other. */
-export const VERSION = '0.10.0'
+export const VERSION = '0.11.0'
