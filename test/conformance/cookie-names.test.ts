@@ -6,7 +6,6 @@ import { sign } from 'cookie-signature'
 import type { Request, RequestHandler, Response } from 'express'
 import expressSession from 'express-session'
 import fastify from 'fastify'
-import sinon from 'sinon'
 import { hasCookie, isBoundTo, opensUnder } from '../../lib/http/cookies/cookie-name.js'
 import { TribelineStore } from '../../lib/http/express.js'
 import { upgradeSession as upgradeDropIn } from '../../lib/http/express-session.js'
@@ -280,28 +279,6 @@ test('a renamed cookie that express-session sends back is not recorded while the
   })
   t.true(await isAnn(await serveWith(t, office, (req, bag) => handle(req.url, bag)), `office=${value}`))
   t.false(hasCookie(cluster.sessions.find(session!.id)!, 'office'))
-})
-
-for (const [title, serve] of COPYING) {
-  test(`${title}: during a rollback, a second cookie that release 0.9.0 has set does not close the session`, async t => {
-    const cluster = oneManager()
-    const port = await serve(t, cluster, 'shop')
-    const value = await logIn(cluster, port, 'shop')
-    sinon.stub(cluster.sessions.history, 'hasEarlierRelease').get(() => true)
-    t.true(await isAnn(port, `shop=${value}; copy=${value}`))
-  })
-}
-
-test('beside release 0.9.0, which records no second cookie, a store ties no session to a name', async t => {
-  const cluster = oneManager()
-  const port = await COPYING[0]![1](t, cluster, 'shop')
-  await logIn(cluster, port, 'shop')
-  const earlier = sinon.stub(cluster.sessions.history, 'hasEarlierRelease').get(() => true)
-  const browser = new Browser(port)
-  await browser.get('/login')
-  earlier.restore()
-  const value = browser.cookies.get('shop')
-  t.true(await isAnn(port, `shop=${value}; copy=${value}`))
 })
 
 test('a store finds a renamed cookie that only an earlier middleware has decoded', async t => {

@@ -29,7 +29,7 @@ export class LearnedName {
 
   /** Call it before a request saves a new session. Returns the name to save with it. */
   for(res: ServerResponse | undefined, sid: string, test: CookieTest): string | undefined {
-    if (res === undefined || !this.#stored.checksCookieNames) return undefined
+    if (res === undefined) return undefined
     const presumed = this.#varies ? undefined : this.#name
     res.once('close', () => {
       // If the client has hung up, the response may have the application's second cookie, but not yet the library's.

@@ -1,6 +1,5 @@
 import { promisify } from 'node:util'
 import test from 'ava'
-import sinon from 'sinon'
 import type { RequestSession } from '../../../lib/http/index.js'
 import { AccountSite, type Handler } from '../../conformance/account-site.js'
 import { acrossSetUps } from '../../conformance/across-set-ups.js'
@@ -315,39 +314,6 @@ acrossSetUps(test, [...SET_UPS, TOMCAT], (test, setUp) => {
             t.deepEqual(await site.usersOf(jar, other), ['ann'], `${gapMs} ms: ${login}`)
           }
         }
-      })
-    }
-
-    if (setUp !== TOMCAT && !('prefix' in options)) {
-      test(`${title}: beside release 0.9.0, a change of the user drops the attributes and survives a double click`, async t => {
-        const group = await setUp.start(t)
-        sinon.stub(group.web[0].sessions.history, 'hasEarlierRelease').get(() => true)
-        const site = new AccountSite(group, mount, options)
-        const login =
-          (form: object, ms: number): Handler =>
-          session =>
-            group.sleep(ms).then(() => session().login('bob', form))
-        for (const gapMs of GAPS_MS) {
-          const jar = await visitor(site, 'ann')
-          const jars = [new Map(jar), new Map(jar)] as const
-          // With `keep: true`, a login does what it did in 0.9.0.
-          const clicks = [
-            site.send(jars[0], login({}, 20), 0),
-            site.send(jars[1], login({ keep: true }, 20 + gapMs), 1),
-          ]
-          await group.settled(Promise.all(clicks))
-          t.deepEqual(await site.usersOf(...jars), ['bob'], `${gapMs} ms`)
-          await group.elapse(2_000)
-          t.deepEqual(await site.visit(jars[0], show), ['bob', ''], `${gapMs} ms`)
-        }
-        const jar = await visitor(site, 'ann')
-        const refused = site.send(jar, login({ maxSessions: 1, whenFull: 'refuse' }, 0), 0)
-        await t.throwsAsync(group.settled(refused), { name: 'LoginRefusedError' })
-        t.deepEqual(await site.visit(jar, show), ['ann', 'cart,unlisted'])
-        const id = await site.visit(jar, session => session().id)
-        await group.settled(site.send(jar, login({ keepId: true }, 0), 0))
-        t.deepEqual(await site.visit(jar, show), ['bob', ''])
-        t.not(await site.visit(jar, session => session().id), id)
       })
     }
 

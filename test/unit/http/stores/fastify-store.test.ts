@@ -178,7 +178,6 @@ test('11.2: a destroy that has heard only of the end of its session still asks t
     table: new HistoryTable(() => 0),
     notices: { send() {} },
   })
-  Object.defineProperty(history, 'hasEarlierRelease', { value: false })
   sinon.stub(sessions, 'history').get(() => history)
   const port = await serve112(t, new FastifySessionStore({ sessions }), async (url, current) => {
     if (url !== '/logout') return
