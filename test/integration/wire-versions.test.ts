@@ -19,6 +19,13 @@ const golden = (name: string): Buffer => {
   return Buffer.from(readFileSync(file, 'latin1').trim(), 'hex')
 }
 
+/** The recorded hello, with these protocol versions. */
+function helloWith(protocolMin: number, protocolMax: number): Uint8Array {
+  const hello = decodeFrame(golden('hello').subarray(PREFIX_BYTES))
+  if (hello?.kind !== 'hello') throw new Error('hello.hex is something else')
+  return encodeFrame({ ...hello, protocolMin, protocolMax })
+}
+
 /** A peer that sends recorded bytes, on connections it opened and on those it accepted. */
 class Peer {
   readonly heard: Frame[] = []
@@ -114,9 +121,9 @@ test('unknown fields and messages of a future release are skipped and counted, a
   const port = await peer.listen(extended(golden('welcome')))
   const today = await member(t, port)
   const socket = await peer.dial(today.channel.local.port)
-  socket.write(extended(golden('hello')))
+  socket.write(extended(helloWith(4, 4)))
   await until(() => today.members.length === 1)
-  t.is(peer.frames('welcome')[0]?.protocol, 3)
+  t.is(peer.frames('welcome')[0]?.protocol, 4)
   // A kind of frame that is not known: field 31, two bytes.
   socket.write(framed(Uint8Array.of(0xfa, 0x01, 0x02, 0x08, 0x01)))
   // A kind of replication message that is not known: number 99.
@@ -137,15 +144,12 @@ test('unknown fields and messages of a future release are skipped and counted, a
 async function greet(t: ExecutionContext, protocolMin: number, protocolMax: number) {
   const peer = new Peer(t)
   const today = await member(t, 1)
-  const hello = decodeFrame(golden('hello').subarray(PREFIX_BYTES))
-  if (hello?.kind !== 'hello') throw new Error('hello.hex is something else')
   const socket = await peer.dial(today.channel.local.port)
-  socket.write(encodeFrame({ ...hello, protocolMin, protocolMax }))
+  socket.write(helloWith(protocolMin, protocolMax))
   return { peer, today, socket }
 }
 
 for (const [min, max, spoken] of [
-  [1, 3, 3],
   [3, 4, 4],
   [4, 5, 4],
 ] as const) {
@@ -157,13 +161,13 @@ for (const [min, max, spoken] of [
 }
 
 for (const [min, max] of [
-  [1, 2],
+  [1, 3],
   [5, 5],
 ] as const) {
   test(`a release that offers the protocols ${min} to ${max} is refused with the reason`, async t => {
     const { peer, today, socket } = await greet(t, min, max)
     await once(socket, 'close')
-    t.deepEqual(peer.frames('refused'), [{ kind: 'refused', reason: 'protocol', detail: 'speaking 3 to 4' }])
+    t.deepEqual(peer.frames('refused'), [{ kind: 'refused', reason: 'protocol', detail: 'speaking 4 to 4' }])
     t.deepEqual(today.channel.stats()['hellosRefused'], { protocol: 1 })
     t.is(today.members.length, 0)
   })

@@ -1,4 +1,4 @@
-// Maps on disk in simulated upgrades and rollbacks: the last release stores a map only with `persist: true`, and this one by default.
+// Maps on disk in simulated upgrades and rollbacks.
 import assert from 'node:assert/strict'
 import * as today from '../../lib/index.js'
 import type { Launch } from '../../lib/testing/sim-cluster.js'
@@ -11,7 +11,7 @@ interface Release extends Pick<typeof today, 'createCluster'> {
 }
 
 /** A release, and the option `persist` that the application gives to its map. */
-type Version = 'old' | 'old with true' | 'new' | 'new with true' | 'new with false' | 'new without the map'
+type Version = `${'old' | 'new'}${'' | ' with true' | ' with false' | ' without the map'}`
 
 /** An application with login codes in a map. In `hosts`, each letter stands for a process on that host. */
 class Site extends PersistHosts {
@@ -26,7 +26,7 @@ class Site extends PersistHosts {
   constructor(seed: number, old: Release) {
     const versions = new Map<string, Version>()
     super(seed, (cluster, name) => {
-      if (versions.get(name) === 'new without the map') return
+      if (versions.get(name)?.endsWith('without the map')) return
       const option = versions.get(name)?.split(' with ')[1]
       return cluster.map('codes', option === undefined ? {} : { persist: option === 'true' }).ready
     })
@@ -48,7 +48,7 @@ class Site extends PersistHosts {
     this.#steps.push(`start ${names} ${version}`)
     await this.started(...names)
     const isColdStart = this.#running.length === 0
-    if (version !== 'new without the map') this.#running.push(...names)
+    if (!version.endsWith('without the map')) this.#running.push(...names)
     this.#check()
     // A host without valid files awaits no folder, so it can be ready before another has opened the map. It can only delete what it has.
     const sizes = (): Set<number> => new Set(this.#running.map(name => this.sim.node(name).map('codes').size))
@@ -115,14 +115,6 @@ class Site extends PersistHosts {
     }
   }
 
-  /** Whether each process knows that its peers store the map. A start waits for the folders that it knows of. */
-  get knowsFolders(): boolean {
-    const peers = this.#running.flatMap(name => [
-      ...this.sim.node(name).map('codes').stored.shared.peers.hosts.values(),
-    ])
-    return peers.every(({ state }) => state.folder !== undefined)
-  }
-
   get #story(): string {
     return `seed ${this.sim.sim.seed}: ${this.#steps.join('; ')}`
   }
@@ -165,15 +157,13 @@ async function wander(site: Site, hosts: string, random: SimRandom): Promise<voi
 
 /** What each run in turn does with the map, with full stops between them, and whether the last one must have the keys of the one before. */
 const RESTARTS: readonly (readonly [readonly Version[], isKept: boolean])[] = [
-  [['old with true', 'new'], true],
-  [['old with true', 'new with true'], true],
-  [['old with true', 'new', 'old with true'], true],
-  [['old with true', 'new', 'old with true', 'new'], true],
-  [['new', 'new with true', 'new'], true],
-  [['old with true', 'old', 'new'], false],
-  [['new', 'old', 'new'], false],
+  [['old', 'new'], true],
+  [['new', 'old'], true],
+  [['new', 'old', 'new'], true],
+  [['old with true', 'new', 'old with true', 'new with true'], true],
+  [['old', 'new with false', 'old'], false],
+  [['new', 'old with false', 'new'], false],
   [['new', 'new with false', 'new'], false],
-  [['new', 'old', 'new', 'new'], true],
 ]
 
 async function restart(site: Site, hosts: string, [versions, mustKeep]: (typeof RESTARTS)[number]): Promise<void> {
@@ -218,20 +208,24 @@ const HISTORIES: Record<string, (site: Site) => Promise<void>> = {
       await site.stop()
     }
   },
-  async 'an idle group learns which folders have the map'(site) {
+  async 'a worker of one release holds the folder of a host, while the other release uses the map elsewhere'(site) {
     await site.start('ab', 'old')
     await site.work()
-    await site.start('cd', 'new')
-    await site.quit('ab')
-    await site.sim.run(3_000)
-    assert.ok(site.knowsFolders)
+    await site.quit()
+    await site.start('a', 'new without the map')
+    await site.start('b', 'old')
+    await site.work()
+    const isKept = site.remember()
+    await site.stop()
+    await site.start('a', 'old')
+    isKept()
   },
 }
 
 /** `dist`: the build of the last release. */
 export async function checkStoredMaps(dist: string, seed: number): Promise<void> {
   const [{ createCluster }, ...parts] = await Promise.all(
-    ['index', 'backends/embedded/disk/persist-folder', 'backends/embedded/disk/persisted-file'].map(
+    ['index', 'storage/disk/persist-folder', 'storage/disk/persisted-file'].map(
       name => import(`${dist}/lib/${name}.js`),
     ),
   )

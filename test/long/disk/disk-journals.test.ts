@@ -96,7 +96,7 @@ test('persist: a login and a logout survive a kill in the same turn, in files th
   t.is(statSync(path.join(journals, 'image')).mode & 0o777, 0o600)
 })
 
-test('persist: an image that the last release has outdated brings no session back, and is removed', async t => {
+test('persist: an image of the other release brings no session back, and is removed', async t => {
   const old = pathToFileURL(path.join(await buildOld(LAST_RELEASE.commit), 'lib/index.js')).href
   const persist = temporaryFolder()
   const step = (library: string, code: string) => printed(library, serverOn(persist) + code)

@@ -6,7 +6,7 @@ import { contentOf, type FileSystem, syncFolderNow, withFile } from '../files/fi
 
 /** A process that stores a table writes the time to this file in the table's folder. */
 const USED = 'used'
-/** This empty file counts only while the other one is missing, because release 0.9.0 would not remove it. */
+/** This empty file counts only while the other one is missing, so a process that stores the table ends its effect. */
 export const OUTDATED = 'outdated'
 /** How often the time is written. */
 export const USED_EVERY_MS = 60_000
@@ -46,7 +46,6 @@ export class TableUse {
   }
 
   markOutdated(): void {
-    this.#notedAtMs = -Infinity
     attempt(() => {
       withFile(this.#fs, this.#pathOf(OUTDATED), 'w', () => {})
       this.#fs.remove(this.#pathOf(USED))
