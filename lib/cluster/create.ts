@@ -9,6 +9,7 @@ import { Channel } from '../channel/channel.js'
 import type { MembershipOptions } from '../channel/channel-options.js'
 import type { Member } from '../channel/membership/member.js'
 import { refuseUnexpanded } from '../channel/security/secrets.js'
+import { RemoteMaps } from '../state/remote-maps.js'
 import { Cluster } from './cluster.js'
 import { ClusterLog } from './cluster-log.js'
 import {
@@ -87,9 +88,10 @@ async function join(options: ClusterOptions, role: Role): Promise<Cluster> {
 
 async function start({ runtime, channel, resolved: given, membership }: Parts): Promise<Cluster> {
   const resolved = given.persist === undefined ? given : await withFolder(given.persist, given, runtime)
+  const remoteMaps = resolved.storage && new RemoteMaps(channel)
   channel.setJoining(true)
   await channel.start()
-  const cluster = new Cluster(runtime, channel, resolved)
+  const cluster = new Cluster(runtime, channel, resolved, remoteMaps)
   try {
     await held(runtime.clock, cluster.ready)
   } catch (error) {

@@ -29,6 +29,8 @@ interface UpkeepDeps {
   readonly budget: MemoryBudget
   /** Infinity: no limit. */
   readonly maxSize: number
+  /** A follower does not know the `maxSize` of the others. */
+  readonly isFollower: boolean
   isReady(): boolean
   sliceRows(): number
   after(delayMs: number, run: () => void): void
@@ -64,6 +66,11 @@ export class Upkeep implements Evictable {
     return table.shown.size > maxSize || budget.debtor === this
   }
 
+  /** Whether rows are evicted for memory. */
+  get isLimited(): boolean {
+    return this.#deps.budget.parts.has(this)
+  }
+
   /** Those that apply. */
   get limits(): { readonly maxSize?: number; readonly maxBytes?: number } {
     const { budget, maxSize } = this.#deps
@@ -77,6 +84,12 @@ export class Upkeep implements Evictable {
     if (budget.kept.has(this)) return
     budget.parts.add(this)
     table.shown.keepOrder()
+  }
+
+  /** Ends the effect of {@link limitMemory} and {@link keepRows}. */
+  leaveBudget(): void {
+    const { parts, kept } = this.#deps.budget
+    for (const all of [parts, kept]) all.delete(this)
   }
 
   /** From now on, no row is evicted for memory. Call {@link hasRoom} before each new key. */
@@ -114,9 +127,9 @@ export class Upkeep implements Evictable {
   }
 
   tick(): void {
-    const { table, budget, maxSize, isReady } = this.#deps
+    const { table, budget, maxSize, isFollower, isReady } = this.#deps
     if (this.#isResting || (table.rows.size === 0 && !table.isClearing)) return
-    if (maxSize === Infinity && budget.maxBytesOf(this) === Infinity) budget.watch(this)
+    if (!isFollower && maxSize === Infinity && budget.maxBytesOf(this) === Infinity) budget.watch(this)
     // A surplus that is new may come from a member whose eviction is on its way.
     const mayEvict = this.#wasTooLarge
     this.#wasTooLarge = this.hasSurplus
@@ -128,11 +141,6 @@ export class Upkeep implements Evictable {
       if (table.expire() || table.forget(forgetByMs)) return true
       return mayEvict && this.hasSurplus && (table.shown.size > maxSize ? this.#evict() : this.free())
     })
-  }
-
-  close(): void {
-    const { parts, kept } = this.#deps.budget
-    for (const all of [parts, kept]) all.delete(this)
   }
 
   /** Repeats a step until it returns false. */

@@ -13,6 +13,7 @@ import { VersionVector } from './version-vector.js'
 const WRITES = 1
 const WITH_HEAD = 2
 const HEAD_AT = 5
+const USES = ['all', 'cache', 'none'] as const
 
 /** What a copy says about itself. */
 export interface CopyState {
@@ -24,6 +25,10 @@ export interface CopyState {
   readonly checksum: number | undefined
   /** The id of the folder in which it persists the table. */
   readonly folder: string | undefined
+  /** Whether that folder has no room for new values. */
+  readonly isFull: boolean
+  /** What its application wants stored. A `cache` may evict. `none`: the copy has `persist: false`, or only follows the others. */
+  readonly use: 'all' | 'cache' | 'none'
 }
 
 /** A message between copies, or an entry of a file. */
@@ -67,6 +72,11 @@ export function encodeTableMessage(message: TableMessage): Buffer {
   bytes.set(head, bytes.writeUInt32LE(head.length, 1))
   if (rows !== undefined) bytes.set(rows, HEAD_AT + head.length)
   return bytes
+}
+
+/** Whether a payload is a whole message other than writes. */
+export function hasHead(payload: Uint8Array): boolean {
+  return payload[0] === WITH_HEAD
 }
 
 /** Rows are views of `payload`, and are validated when they are merged. @throws {ProtocolError} */
@@ -120,8 +130,8 @@ function fieldsOf(message: Exclude<TableMessage, { kind: 'writes' }>): unknown[]
       return [message.id, message.body, ...(message.timeMs === undefined ? [] : [message.timeMs])]
     case 'ask':
     case 'state': {
-      const { seen, isReady, isFresh, checksum, folder } = message.state
-      return [message.round, seen.toPlain(), isReady, isFresh, checksum ?? null, folder ?? null]
+      const { seen, isReady, isFresh, checksum, folder, isFull, use } = message.state
+      return [message.round, seen.toPlain(), isReady, isFresh, checksum ?? null, folder ?? null, isFull, use]
     }
     case 'pull':
       return [message.id, message.seen?.toPlain() ?? null, ...(message.known ? [message.known.toPlain()] : [])]
@@ -140,13 +150,15 @@ function fieldsOf(message: Exclude<TableMessage, { kind: 'writes' }>): unknown[]
   }
 }
 
-function stateOf([seen, isReady, isFresh, checksum, folder]: readonly unknown[]): CopyState {
+function stateOf([seen, isReady, isFresh, checksum, folder, isFull, use]: readonly unknown[]): CopyState {
   return {
     seen: VersionVector.from(seen),
     isReady: flag(isReady),
     isFresh: flag(isFresh),
     checksum: optional(checksum, whole),
     folder: optional(folder, text),
+    isFull: isFull === true,
+    use: USES.find(one => one === use) ?? (folder === null ? 'none' : 'all'),
   }
 }
 

@@ -83,6 +83,7 @@ class PersistFolder implements FolderPolicy {
       folderId,
       watch: this.#watch,
       access: () => this.#tableAccess,
+      isHeldByPeer: () => this.isWrittenByPeer,
     })
   }
 

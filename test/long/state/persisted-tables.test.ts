@@ -2,6 +2,7 @@ import test from 'ava'
 import type { Cluster, ReplicatedMap } from '../../../lib/index.js'
 import { KeyvTribeline } from '../../../lib/integrations/keyv/keyv.js'
 import { RateLimiterTribeline } from '../../../lib/integrations/limiters/rate-limiter-flexible.js'
+import { HEADERS } from '../../../lib/storage/disk/scope-header.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
 import { seeds } from '../../helpers/seed.js'
 import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
@@ -106,6 +107,24 @@ test('a process that opens a stored map with persist: false warns, and the keys 
   t.is(hosts.warnings.length, 2)
   t.regex(hosts.warnings[0]!, /^a2: It has map:codes, but this process opens that with persist: false/)
   t.regex(hosts.warnings[1]!, /^a3: The stored keys of map:codes are set aside in tribeline-old-tables/)
+})
+
+test('files are set aside if a release that kept the map in memory has written the folder last', async t => {
+  const hosts = new PersistHosts(1)
+  const run = async (name: string, use: (cluster: Cluster) => Promise<unknown>): Promise<void> => {
+    const [cluster] = (await hosts.started(name)) as [Cluster]
+    await hosts.done(use(cluster))
+    await hosts.sim.run(2_000)
+    await hosts.done(cluster.drain({ graceMs: 0 }))
+  }
+  await run('a1', cluster => codesOf(cluster).setAcked('code', 1))
+  await run('a2', async () => {})
+  const { database } = hosts.folder()
+  const key = `${HEADERS}all`
+  // The field `stores_maps` again, with the value false.
+  database.set(key, Buffer.concat([database.get(key)!, Buffer.of(0xa8, 0x4, 0)]))
+  await run('a3', cluster => codesOf(cluster).ready)
+  t.regex(hosts.warnings.join(), /^a3: The stored keys of map:codes are set aside/)
 })
 
 test('a delete that only its journal has reaches the other processes of the host when its writer dies', async t => {

@@ -187,7 +187,8 @@ test('journals that a bulk load fills are not blamed on the holder, and the load
   await hosts.set('a2', 'key 0')
   await hosts.sim.run(2_000)
   for (let n = 0; n < 200; n++) {
-    hosts.codes('a2').set(`key ${n}`, 'x'.repeat(1_000))
+    // The journals of a map may grow with its size, so only overwrites fill them.
+    for (const letter of 'abcd') hosts.codes('a2').set(`key ${n}`, letter.repeat(1_000))
     a2!.sessions.create({ attributes: [['cart', 'x'.repeat(1_000)]] })
   }
   await hosts.sim.run(3_000)

@@ -53,7 +53,7 @@ test('a power loss at any moment of a compaction loses no key that was synced be
     await hosts.started('a1')
     await hosts.set('a1', 'old')
     await hosts.sim.run(2_000)
-    for (const key of ['a', 'b']) await hosts.set('a1', key, 'x'.repeat(600_000))
+    for (const letter of 'abc') await hosts.set('a1', 'large', letter.repeat(600_000))
     await hosts.sim.runUntil(
       () =>
         hosts

@@ -66,7 +66,9 @@ export class SimFolder {
       const file = new SimFile(database, clock, new SimRandom(name), false)
       const writeFile = file.write.bind(file)
       const write: SimFile['write'] = async changes => {
-        check(volume.fails?.('write', 'database') ?? volume.room?.error)
+        check(
+          volume.fails?.('write', 'database') ?? volume.room?.error ?? (volume.leftBytes === 0 ? 'ENOSPC' : undefined),
+        )
         if (this.writeMs > 0) await sleep(clock, this.writeMs)
         for (const [key] of changes) this.written.push(key)
         await writeFile(changes)

@@ -35,6 +35,11 @@ class Inode {
     this.size = size
   }
 
+  /** With everything in it. */
+  get totalBytes(): number {
+    return this.names.values().reduce((sum, inode) => sum + inode.totalBytes, this.size)
+  }
+
   copy(): Inode {
     const copy = new Inode()
     copy.set(this.state.bytes)
@@ -58,12 +63,24 @@ export class SimVolume {
   room: { bytes: number; readonly error: FileError } | undefined
   /** What it reports as free, without a `room`. */
   freeBytes: number = Infinity
+  /** If it is set, the volume reports this size, and its files cannot exceed it. */
+  sizeBytes: number | undefined
+  /** What other programs take of that size. */
+  foreignBytes = 0
+  writtenBytes = 0
   syncMs = 3
   readonly #random: SimRandom
   #root = new Inode()
 
   constructor(random: SimRandom) {
     this.#random = random
+  }
+
+  /** What is left of `sizeBytes`. */
+  get leftBytes(): number {
+    return this.sizeBytes === undefined
+      ? Infinity
+      : Math.max(0, this.sizeBytes - this.foreignBytes - this.#root.totalBytes)
   }
 
   /** Call it when the processes are dead. Each change that was not synced survives with this probability, and a file possibly in part. */
@@ -149,10 +166,11 @@ export class SimVolume {
         const { file, inode } = openFile(fd)
         if (at !== inode.size) throw new Error('Only appends are simulated')
         const error = this.fails?.('write', file)
-        const length = Math.min(error ? bytes.length >> 1 : bytes.length, this.room?.bytes ?? Infinity)
+        const length = Math.min(error ? bytes.length >> 1 : bytes.length, this.room?.bytes ?? this.leftBytes)
         inode.append(bytes.subarray(0, length))
+        this.writtenBytes += length
         if (this.room !== undefined) this.room.bytes -= length
-        if (length < bytes.length) throw fileError(error ?? this.room!.error, 'write')
+        if (length < bytes.length) throw fileError(error ?? this.room?.error ?? 'ENOSPC', 'write')
       },
       truncate: (file, bytes) => {
         const inode = typeof file === 'number' ? use('truncate', file) : this.#inode(checked('truncate', file))
@@ -178,7 +196,7 @@ export class SimVolume {
       remove: file => this.remove(checked('remove', file)),
       volumeBytes: (folder, part) => {
         checked('volumeBytes', folder)
-        return part === 'free' ? (this.room?.bytes ?? this.freeBytes) : 0
+        return part === 'free' ? (this.room?.bytes ?? Math.min(this.freeBytes, this.leftBytes)) : (this.sizeBytes ?? 0)
       },
     }
   }

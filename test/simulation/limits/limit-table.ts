@@ -75,11 +75,8 @@ export const SMALL_LIMITS: Readonly<Record<string, SmallValues>> = {
   'storage/disk/housekeeping': { CHECKS_MAX: [4, 16], PASSIVATIONS_MAX: [1, 4], SAMPLED_ROWS: [4] },
   'storage/disk/image-file': { READ_BYTES: [300, 2_000], ALTERED_MAX: [1, 4] },
   'storage/disk/tables/table-files': { READ_BYTES: [100] },
-  'storage/disk/tables/table-on-disk': {
-    'JOURNAL_BYTES.least': [500],
-    'JOURNAL_BYTES.most': [4_000],
-    FILES_MAX: [2],
-  },
+  'storage/disk/tables/table-on-disk': { FILES_MAX: [2] },
+  'storage/disk/tables/table-share': { 'SURPLUS_MIN.bytes': [500] },
   'storage/placement/client-accesses': { KEYS_MAX: [1, 3] },
   'storage/placement/partitioned-store': { LOST_MAX: [1], REASONS_MAX: [1] },
   'storage/placement/promises': { ASKING_MAX: [2, 4] },

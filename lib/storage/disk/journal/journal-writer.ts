@@ -35,6 +35,8 @@ interface JournalWriterDeps extends JournalDeps {
   readonly lastSyncs?: Set<Promise<void>>
   /** Whether a process runs that shortens the journals. Default: one does. */
   hasHolder?(): boolean
+  /** By how many bytes the journals may exceed their limit. Default 0. */
+  extraBytes?(): number
   /** Called if entries that were appended may not be in the folder after all. */
   lost?(): void
 }
@@ -57,6 +59,11 @@ export class JournalWriter {
     this.#appends = deps.health.failure()
     this.#syncs = deps.health.failure()
     this.#bytesMax = deps.bytesMax ?? JOURNAL_BYTES_MAX
+  }
+
+  /** Whether appends are paused because the disk is full. */
+  get hasMetFullDisk(): boolean {
+    return this.#failure?.isDiskFull === true
   }
 
   /** Returns whether the holder of the lock will find the entry. */
@@ -112,7 +119,7 @@ export class JournalWriter {
   }
 
   #checkLimit(isLogout: boolean): void {
-    const bytesMax = this.#bytesMax * (isLogout ? LOGOUT_FACTOR : 1)
+    const bytesMax = this.#bytesMax * (isLogout ? LOGOUT_FACTOR : 1) + (this.#deps.extraBytes?.() ?? 0)
     const isKnown = this.#file !== undefined && this.#addedBytes < this.#bytesMax * MEASURE_SHARE
     if (isKnown && this.#measuredBytes < bytesMax) return
     this.#measuredBytes = this.#deps.folder.bytes()

@@ -34,10 +34,18 @@ export class TableFiles {
     this.journals = new JournalFolder(fs, root, folderName)
   }
 
-  /** The size of all snapshots. 0 if there is none. */
-  snapshotBytes(): number {
-    const sizeOf = (name: string): number => this.journals.fs.stat(this.#pathOf(name))?.size ?? 0
-    return this.#names().reduce((sum, name) => sum + (name.endsWith(SNAPSHOT) ? sizeOf(name) : 0), 0)
+  /** The size of the snapshots, or of all files. */
+  bytes(part?: 'snapshots'): number {
+    const names = this.#names().filter(name => part === undefined || name.endsWith(SNAPSHOT))
+    return names.reduce((sum, name) => sum + (this.journals.fs.stat(this.#pathOf(name))?.size ?? 0), 0)
+  }
+
+  /** Returns whether there was a file. Snapshots go first, because they have the oldest values. */
+  removeAll(): boolean {
+    const names = this.#names().sort((a, b) => Number(b.endsWith(SNAPSHOT)) - Number(a.endsWith(SNAPSHOT)))
+    for (const name of names) this.journals.remove(name)
+    if (names.length > 0) this.journals.syncNow()
+    return names.length > 0
   }
 
   /** Opens all files of one moment, the snapshots first. Close them with {@link closeAll}. */

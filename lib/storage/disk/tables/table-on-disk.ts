@@ -10,6 +10,8 @@ import { type JournalDeps, JournalWriter } from '../journal/journal-writer.js'
 import { type Job, JobRunner } from './job-runner.js'
 import { mergeFile } from './merge-file.js'
 import { closeAll, type OpenFile, type TableFiles } from './table-files.js'
+import { NO_ROOM, type RoomPurpose, type TableRoom } from './table-room.js'
+import { TableShare } from './table-share.js'
 import type { TableUse } from './table-use.js'
 
 /** The longest time until the journal is synced, and the size of the files is checked. */
@@ -18,8 +20,6 @@ const CHECK_MS = 1_000
 const RETRY_MS = 5_000
 /** How long a start waits for a holder that is still reading the folder. */
 const PENDING_MS = 20_000
-/** The journals are replaced by a snapshot when they are larger than the last one, within these limits. */
-const JOURNAL_BYTES = { least: 1_048_576, most: 25_165_824 }
 /** Each process leaves a journal. With more files than this, a start writes a snapshot at once, because it may not last long. */
 const FILES_MAX = 64
 /** After a snapshot, the pause is so many times as long as it took. */
@@ -35,6 +35,7 @@ export interface TableOnDiskDeps extends JournalDeps {
   readonly name: string
   readonly files: TableFiles
   readonly use: TableUse
+  readonly room: TableRoom
   readonly watch: ReplacementWatch
   /** See `JournalWriterDeps.lastSyncs`. */
   readonly lastSyncs: Set<Promise<void>>
@@ -51,6 +52,7 @@ export class TableOnDisk implements StoredTable {
   readonly #writer: JournalWriter
   readonly #jobs: JobRunner
   readonly #failure: Failure
+  readonly #share: TableShare
   /** Undefined unless the files should be read: until when the table waits for that. */
   #readByMs: number | undefined
   #isReading = true
@@ -64,6 +66,8 @@ export class TableOnDisk implements StoredTable {
   #isStoring = false
   #isFlushing = false
   #hasFailed = false
+  /** Whether a write has failed for lack of room since the last snapshot. A quota shows only that way. */
+  #hasMetFullDisk = false
   #replacements: number
   /** The other folders that the snapshots name. */
   #folders: readonly string[] = []
@@ -82,9 +86,11 @@ export class TableOnDisk implements StoredTable {
       folder: files.journals,
       title: `The journal of ${name}`,
       lost,
+      extraBytes: () => this.#share.journalBytes,
     })
     this.#hasUnstored = !host.table.seen.isEmpty
     this.#failure = health.failure()
+    this.#share = new TableShare(deps, host, this.#failure)
     this.#replacements = watch.count
     this.#jobs = new JobRunner(clock, error => this.#jobFailed(error))
     this.#readByMs = clock.monotonic() + PENDING_MS
@@ -111,6 +117,10 @@ export class TableOnDisk implements StoredTable {
     return this.#hasUnstored || this.#isStoring
   }
 
+  get isFull(): boolean {
+    return this.#hasMetFullDisk || this.#share.isFull
+  }
+
   awaitsFolders(): boolean {
     const { clock, awaitUntilMs, name, health } = this.#deps
     const present = this.#otherFolders()
@@ -123,8 +133,13 @@ export class TableOnDisk implements StoredTable {
   }
 
   append(rows: Buffer, isUrgent: boolean): boolean {
-    const isWritten = this.#writer.append([encodeTableMessage({ kind: 'writes', rows })], isUrgent)
-    this.#hasUnstored ||= !isWritten
+    const mayWrite = this.#share.mayAppend(rows.length, isUrgent)
+    const isWritten = mayWrite && this.#writer.append([encodeTableMessage({ kind: 'writes', rows })], isUrgent)
+    if (!isWritten && this.#host.isCache()) this.#share.giveUpFiles()
+    else if (!isWritten) {
+      this.#hasUnstored = true
+      this.#hasMetFullDisk ||= mayWrite && this.#writer.hasMetFullDisk
+    }
     if (this.#isRead) this.#deps.use.note()
     // It may do so too if nobody could check the folder.
     return isWritten && (this.#isRead || this.#deps.access() !== 'unusable')
@@ -150,7 +165,8 @@ export class TableOnDisk implements StoredTable {
     if (isCheckDue) this.#check(nowMs)
     if (this.#jobs.isRunning || nowMs < this.#workAtMs) return
     if (this.#readByMs !== undefined) this.#tryToRead(nowMs)
-    else if (isCheckDue && (this.#hasUnstored || this.#isOldest())) this.#jobs.start(this.#compactIfDue())
+    else if (isCheckDue && !this.#share.isInMemory && (this.#hasUnstored || this.#isOldest()))
+      this.#jobs.start(this.#compactIfDue())
   }
 
   flush(): boolean | undefined {
@@ -160,6 +176,8 @@ export class TableOnDisk implements StoredTable {
     if (this.#hasFailed) return undefined
     this.#deps.watch.check()
     this.#noticeReplacement()
+    this.#checkRoom()
+    if (this.#share.isInMemory) return undefined
     const isBehind = this.#isBehind || this.#hasUnstored
     // The holder has just ended, and this process may be the next one.
     if (!this.#isRead) return isBehind && ['pending', 'usable'].includes(this.#deps.access()) ? false : undefined
@@ -179,7 +197,18 @@ export class TableOnDisk implements StoredTable {
     this.#checkAtMs = nowMs + CHECK_MS - SLEEP_MS + JITTER_MS
     if (this.#isRead) this.#deps.use.note()
     this.#noticeReplacement()
+    this.#checkRoom()
     this.#writer.sync()
+  }
+
+  #checkRoom(): void {
+    const { isInMemory } = this.#share
+    if (!this.#isRead) return
+    this.#share.check()
+    if (!isInMemory) return
+    this.#isBehind = true
+    // The other processes must append to their journals again before a snapshot begins.
+    this.#workAtMs = Math.max(this.#workAtMs, this.#deps.clock.monotonic() + 2 * CHECK_MS)
   }
 
   /** A copy of the folder lacks what was written since it was made. */
@@ -241,35 +270,30 @@ export class TableOnDisk implements StoredTable {
   *#compactIfDue(): Job {
     const { files } = this.#deps
     if (!this.#host.isReady() || this.#host.table.seen.isEmpty) return
-    const snapshotBytes = files.snapshotBytes()
-    const bytesMax = Math.min(JOURNAL_BYTES.most, Math.max(JOURNAL_BYTES.least, snapshotBytes))
     // Without a snapshot, the table is new or its files were deleted.
-    if (
-      this.#isBehind ||
-      this.#hasUnstored ||
-      this.#namesWrongFolders() ||
-      snapshotBytes === 0 ||
-      files.journals.bytes() > bytesMax
-    )
-      yield* this.#compact()
+    const isMissing = this.#isBehind || this.#hasUnstored || files.bytes('snapshots') === 0
+    if (isMissing || this.#namesWrongFolders() || this.#share.hasSurplus) yield* this.#compact()
   }
 
   *#compact(): Job {
-    const { clock, files, random } = this.#deps
+    const { clock, files, random, room } = this.#deps
     const sinceMs = clock.monotonic()
     let isDone = false
     try {
+      const purpose = this.#share.snapshotPurpose
+      if (room.left(purpose) < this.#share.bytes) throw NO_ROOM
       files.journals.seal()
       const replaced = yield* this.#mergeAll()
       this.#isStoring = this.#hasUnstored
       this.#isBehind = this.#hasUnstored = false
       if (this.#host.isReady()) this.#folders = this.#otherFolders()
-      yield* files.replace(replaced, this.#snapshot(), random)
+      yield* files.replace(replaced, this.#snapshot(purpose), random)
       this.#deps.use.note()
       isDone = true
-      this.#hasFailed = false
+      this.#hasFailed = this.#hasMetFullDisk = false
       this.#failure.clear()
     } finally {
+      room.measure()
       this.#hasUnstored ||= this.#isStoring && !isDone
       this.#isStoring = false
       this.#isBehind ||= !isDone
@@ -279,12 +303,13 @@ export class TableOnDisk implements StoredTable {
     }
   }
 
-  *#snapshot(): Iterable<Uint8Array> {
+  *#snapshot(purpose: RoomPurpose): Iterable<Uint8Array> {
     const donation = new Donation(this.#host.table)
     yield encodeTableMessage({ kind: 'snapshot', seen: donation.seen, folders: this.#folders })
     for (let isLast = false; !isLast;) {
       const chunk = donation.next()
       isLast = chunk.last !== undefined
+      if (!this.#deps.room.take(purpose, chunk.rows.length)) throw NO_ROOM
       yield encodeTableMessage({ kind: 'chunk', id: 0, chunk })
     }
   }
@@ -314,6 +339,7 @@ export class TableOnDisk implements StoredTable {
     // Another process has finished its snapshot first, and has removed the unfinished one.
     if (kindOf(error) === 'missing') return
     this.#hasFailed = true
+    if (this.#isRead && this.#host.isCache() && kindOf(error) === 'full') this.#share.giveUpFiles()
     this.#workAtMs = clock.monotonic() + RETRY_MS
     const why = reasonOf(error)
     this.#failure.report(

@@ -12,6 +12,13 @@ for (const [name, message] of Object.entries(sampleMessages())) {
   })
 }
 
+for (const [name, use] of Object.entries({ ask: 'all', state: 'none' })) {
+  test(`the table message ${name} of release 0.10.0 has the use ${use}, which follows from its folder`, t => {
+    const golden = readFileSync(`test/golden/table/${name}.hex`, 'utf8').trim()
+    t.like(decodeTableMessage(Buffer.from(golden, 'hex')), { kind: name, round: 2, state: { isFull: false, use } })
+  })
+}
+
 test('a request with a hit that the API would refuse is malformed', t => {
   const valid = encodeHits([{ key: 'ann', by: 1, operation: { kind: 'add', ms: 5, block: { limit: 1, ms: 1 } } }])
   t.like(decodeHits(valid), [{ key: 'ann', by: 1, operation: { kind: 'add', ms: 5, isAligned: false } }])

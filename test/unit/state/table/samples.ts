@@ -18,15 +18,27 @@ export function sampleMessages(): Record<string, TableMessage> {
   const counters = new TextTable('counters', SAMPLE_CLOCK, COUNT_SHAPE)
   counters.table.write(fillCount(beginCount(new Block(), 'ann'), BLOCKED, 7, 1, 3), Infinity)
   const { seen, rows } = map.table
-  const state = { seen, isReady: true, isFresh: false, checksum: rows.checksum, folder: 'f' }
+  const state = {
+    seen,
+    isReady: true,
+    isFresh: false,
+    checksum: rows.checksum,
+    folder: 'f',
+    isFull: true,
+    use: 'cache',
+  } as const
   const step = { kind: 'add', ms: Infinity, isAligned: true, block: { limit: 5, ms: 900 } } as const
   const hits = [1_000, step].map(operation => ({ key: 'ann', by: 1, operation }))
   const chunk = new Donation(map.table).next()
   return {
     writes: { kind: 'writes', rows: map.takeLog() },
     counts: { kind: 'writes', rows: counters.takeLog() },
-    ask: { kind: 'ask', round: 2, state },
-    state: { kind: 'state', round: 2, state: { ...state, checksum: undefined, folder: undefined } },
+    'ask-with-use': { kind: 'ask', round: 2, state },
+    'state-with-use': {
+      kind: 'state',
+      round: 2,
+      state: { ...state, checksum: undefined, folder: undefined, isFull: false, use: 'all' },
+    },
     pull: { kind: 'pull', id: 3, seen },
     'pull-with-known': { kind: 'pull', id: 3, seen: undefined, known: seen },
     more: { kind: 'more', id: 3 },
