@@ -449,8 +449,7 @@ export function adapterSuite(test: Register, adapter: Adapter, place: SessionPla
       [{}, 'https', true],
       [{}, 'HTTPS, http', true],
       [{}, 'http, https', false],
-      [{ trustProxy: false }, 'https', true],
-      [{ trustProxy: true }, 'http', false],
+      [{}, 'http', false],
       [{ cookie: { secure: true } }, 'http', true],
       [{ cookie: { secure: false } }, 'https', false],
     ]

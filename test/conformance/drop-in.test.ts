@@ -343,5 +343,4 @@ test('the handshake of Socket.IO gets the cookie of a new session', async t => {
 test('errors in the options say what to write', t => {
   const { message } = t.throws(() => session({ cluster: oneManager(), secret, ...{ genId: 1 } }))
   t.regex(message, /genid/)
-  t.notRegex(message, /trustProxy/)
 })

@@ -189,7 +189,7 @@ const SUBJECTS: Readonly<Record<string, Subject>> = {
     ...at('options.md', 'routeCookie'),
     more: namesOf<RouteCookieOptions>({
       ...{ cluster: 0, secret: 0, name: 0, cookie: 0, routeCookie: 0, seenCookie: 0 },
-      ...{ catchUpMs: 0, filter: 0, trustProxy: 0, onMoved: 0, onError: 0, stats: 0 },
+      ...{ catchUpMs: 0, filter: 0, onMoved: 0, onError: 0, stats: 0 },
     }),
   },
   'tribeline/express-session': {

@@ -16,7 +16,7 @@ export interface CookieOptions extends Omit<TheirCookieOptions, 'sameSite'> {
 
 /** The options of express-session with their defaults, and those that only `clusterSession` has. */
 export interface ExpressSessionOptions
-  extends Omit<SessionOptions<Request>, 'secret' | 'name' | 'cookie' | 'rolling' | 'saveUninitialized' | 'trustProxy'> {
+  extends Omit<SessionOptions<Request>, 'secret' | 'name' | 'cookie' | 'rolling' | 'saveUninitialized'> {
   /** Signs the cookie. Of a list, the first signs and all verify. Default: a key that follows from the cluster's `secret`. */
   readonly secret?: CipherKey | readonly CipherKey[] | undefined
   /** Name of the session cookie. Default `connect.sid`. */
@@ -52,12 +52,11 @@ export interface ExpressSessionOptions
 const RULES = {
   genid: custom<unknown>(undefined, 'a function', value => typeof value === 'function'),
   cookie: custom<unknown>(undefined, 'an object or a function', value => !value || Object(value) === value),
-  trustProxy: custom<unknown>(undefined, 'left out: its name here is proxy', () => false),
   unset: oneOf('keep', 'keep', 'destroy'),
 }
 
 const OWN_NAMES = ['genid', 'key', 'maxInactiveInterval', 'migrate', 'prefix', 'proxy', 'resave', 'ttl', 'unset']
-const NAMES = [...SESSION_OPTION_NAMES.filter(name => name !== 'trustProxy'), ...OWN_NAMES]
+const NAMES = [...SESSION_OPTION_NAMES, ...OWN_NAMES]
 
 /** Throws an InvalidOptionError for wrong values that `clusterSession` and the stores do not know. */
 export function checkExpressOptions(options: ExpressSessionOptions): void {
@@ -70,7 +69,7 @@ export function checkExpressOptions(options: ExpressSessionOptions): void {
     )
   if (options?.cluster === undefined) throw new InvalidOptionError('cluster', 'a cluster', undefined)
   pick(RULES, options)
-  const { store, trustProxy, ...others }: ExpressSessionOptions & { trustProxy?: undefined } = options
+  const { store, ...others } = options
   checkNames(others, NAMES)
   if (options.prefix && options.signOn) throw new InvalidOptionError('prefix', 'left out with signOn', options.prefix)
   const { cookie, migrate, secret, signOn, ttl } = options

@@ -95,8 +95,6 @@ export interface SessionOptions<R> extends Omit<CommitOptions, 'storeEmpty'>, At
   readonly rolling?: boolean
   /** Whether a new session without any attribute is stored too. Default false. */
   readonly saveUninitialized?: boolean
-  /** Has no effect, because `X-Forwarded-Proto` always counts. */
-  readonly trustProxy?: boolean
   /**
    * Seconds after which a session that begins here ends, even if it is in use; 0: never. Default:
    * `sessions.maxLifetime` of the cluster. `regenerate` starts the time anew, except with `keep: true`.
@@ -144,7 +142,6 @@ const RULES = {
   stats: custom<unknown>(undefined, 'a SessionHttpStats', value => value instanceof SessionHttpStats),
   rolling: flag(false),
   saveUninitialized: flag(false),
-  trustProxy: flag(false),
   filter: custom<unknown>(undefined, 'a pattern or a function', isTest),
   readOnly: REQUEST_TEST,
   passive: REQUEST_TEST,
