@@ -317,7 +317,7 @@ export class SessionGate<R> {
     if (formerId !== undefined) session.setReserved(FORMER_ID, encodeText(digestOf(formerId)))
     // Tomcat neither keeps nor checks the name.
     if (!session.isReadOnly && this.sessions.manager.foreignCookie === undefined)
-      bindToCookie(session, this.cookie.name)
+      bindToCookie(session, this.cookie.name, 'gate')
     return this.#options.routing === 'tomcat' ? session : keepFromUnsigned(session)
   }
 

@@ -1,9 +1,11 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { forWholeApplication, ownOptions } from '../adapters/fastify-plugin.js'
+import { opensUnder } from '../cookies/cookie-name.js'
 import { carryOut, isSecureRequest, NodeRequest } from '../requests/carriers/node-request.js'
 import { guardRequests } from './fastify-session.js'
-import { carriedBy } from './fastify-session-object.js'
+import { carriedBy, isCookieOf } from './fastify-session-object.js'
 import {
+  admit,
   isStale as isStaleRequest,
   type LibraryVisit,
   type RouteCookieOptions,
@@ -16,6 +18,7 @@ import { viewOf } from './stored-view.js'
 /** Properties that @fastify/session adds to a request. */
 interface SessionProperties {
   readonly session?: (object & { readonly sessionId?: string }) | null
+  readonly cookies?: Readonly<Record<string, unknown>> | null
   readonly sessionStore?: { endOf?: (sid: string) => string | undefined }
 }
 
@@ -42,7 +45,7 @@ export async function routeCookie(app: FastifyInstance, options: RouteCookieOpti
     if (gate === undefined) return start.delay(reply.raw, () => handleRoute.call(this, request, reply, next))
     const { raw } = request
     const client = new NodeRequest(raw, request.originalUrl, () => request.protocol === 'https' || isSecureRequest(raw))
-    carryOut(gate.admit(client), reply.raw, next, admitted => {
+    carryOut(admit(gate, client), reply.raw, next, admitted => {
       route(gate, client, reply.raw, admitted, () => outcomeOf(request, reply.raw.headersSent))
       withClientWrites(admitted, raw, next)
     })
@@ -52,12 +55,23 @@ export async function routeCookie(app: FastifyInstance, options: RouteCookieOpti
   app.addHook('preParsing', (request, _reply, _payload, next) => {
     const { session } = request as SessionProperties
     visitOf(request.raw).id = session?.sessionId
-    next()
+    // The store loads without a request, and earlier hooks may have trusted the session. So the request cannot go on with an empty one.
+    if (!hasRenamedCookie(request)) return next()
+    next(Object.assign(new Error('The session began under another cookie'), { statusCode: 403 }))
   })
   guardRequests(app)
 }
 
 forWholeApplication(routeCookie, 'tribeline-route')
+
+/** Whether the request carries its session under the stated name, although the session began under another one. */
+function hasRenamedCookie(request: FastifyRequest): boolean {
+  const { session, cookies } = request as SessionProperties
+  const name = visitOf(request.raw).cookieName
+  if (!session || name === undefined) return false
+  const view = carriedBy(session)
+  return view !== undefined && !opensUnder(view, name) && isCookieOf(session, cookies?.[name])
+}
 
 /** `isLate`: a write after the headers has just settled. The library unsets a session that it has destroyed only after that. */
 function outcomeOf(request: FastifyRequest, isLate: boolean): LibraryVisit {

@@ -2,7 +2,7 @@ import type { Context, Middleware } from 'koa'
 import { carryOutInKoa, respondInKoa } from '../adapters/koa.js'
 import { isSecureRequest, NodeRequest } from '../requests/carriers/node-request.js'
 import { UNAVAILABLE } from '../requests/respond/refusal.js'
-import { isStale as isStaleRequest, type RouteCookieOptions, route, routeGateOf } from './routed-request.js'
+import { admit, isStale as isStaleRequest, type RouteCookieOptions, route, routeGateOf } from './routed-request.js'
 import { visitOf, withClientWrites } from './store-visit.js'
 
 /** True if this member still lacks a write that the client made at another one; see {@link routeCookie}. */
@@ -30,7 +30,7 @@ export function routeCookie(options: RouteCookieOptions): Middleware {
     const gate = start.now ?? (await start.wait())
     if (gate === undefined) return respondInKoa(ctx, UNAVAILABLE)
     const client = new NodeRequest(ctx.req, ctx.originalUrl, () => ctx.secure || isSecureRequest(ctx.req))
-    return await carryOutInKoa(gate.admit(client), ctx, next, admitted => {
+    return await carryOutInKoa(admit(gate, client), ctx, next, admitted => {
       route(gate, client, ctx.res, admitted, () => {
         const { id, views, written, isRegenerated } = visitOf(ctx.req)
         return {

@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import type { SessionHandler } from '../adapters/node.js'
 import { carryOut, NodeRequest } from '../requests/carriers/node-request.js'
 import { NONE } from '../requests/session-gate.js'
-import { type RouteCookieOptions, route, routeGateOf } from './routed-request.js'
+import { admit, type RouteCookieOptions, route, routeGateOf } from './routed-request.js'
 import { visitOf, withClientWrites } from './store-visit.js'
 import { viewOf } from './stored-view.js'
 
@@ -26,6 +26,7 @@ interface ExpressSessionRequest extends IncomingMessage {
  * - Before the session is loaded, a request waits for the client's last write at another member; see `catchUpMs`. If
  *   it goes on without that write, {@link isStale} returns true.
  * - The response names the request's own write in a signed cookie, and this member in the route cookie.
+ * - A session opens only under the cookie name that it began with. If you rename the cookie, pass that `name` here too.
  * - If the headers go out before `res.end`, the store saves the session at that moment. Its errors go to `onError`.
  *
  * If the cookie cannot name a write, the response waits up to a second until the other members have it. That is so for clients
@@ -39,7 +40,7 @@ export function routeCookie(options: RouteCookieOptions): SessionHandler {
     const gate = start.now
     if (gate === undefined) return start.delay(res, () => handleRoute(req, res, next))
     const client = new NodeRequest(req)
-    carryOut(gate.admit(client), res, next, admitted => {
+    carryOut(admit(gate, client), res, next, admitted => {
       const report = (error: unknown): void => gate.report(error, req)
       visitOf(req).report = report
       route(gate, client, res, admitted, () => ({

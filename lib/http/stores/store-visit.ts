@@ -42,6 +42,8 @@ export interface StoreVisit {
   isRegenerated?: boolean
   /** Whether `routeCookie` has seen the request, and so takes care that the client reads its writes. */
   isRouted?: boolean
+  /** The name of the session cookie, as `routeCookie` states it. The library may use another one. */
+  cookieName?: string
   /** Tokens that name the client's last writes. */
   tokens?: readonly string[]
   /** How a load waits for these writes. */

@@ -93,8 +93,6 @@ test.serial(
     for (const { name, serve } of frontEnds) {
       const browser = new Browser(await serve(t, first))
       await browser.get('/?cart=tea')
-      // A store ties its first session to the cookie's name after the response.
-      await until(() => [...first.sessions].every(one => one.reserved('\u0000name') !== undefined))
       await until(() => [...traces.values()].every(one => one.endsWith('asyncEnd')))
       const port = await serve(t, second)
       traces.clear()

@@ -95,8 +95,7 @@ test('what a session is when the headers go out is waited for elsewhere; what a 
     a.store.held = true
     await visit(path)
     const deltas = path === '/streamed-after-save' ? 2 : 1
-    // The first session of a store needs one more write, for the name of its cookie.
-    t.is(a.store.written.length, index + 2 + deltas, path)
+    t.is(a.store.written.length, index + 1 + deltas, path)
     const answer = look()
     while (b.store.waiting === 0) await new Promise(resolve => setImmediate(resolve))
     a.store.flush()
