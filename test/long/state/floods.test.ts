@@ -78,6 +78,21 @@ for (const options of [{}, { maxSize: 5 }]) {
   })
 }
 
+test('blocks take at most half of a limiter, so other keys do not evict the count of a guesser', async t => {
+  const group = new StateGroup()
+  const [cluster] = await group.inOrder('a')
+  const attempt = expressLimiter(cluster, { maxSize: 1_000 })
+  await group.run(2_000)
+  for (let n = 0; n < 950; n++) for (let hit = 0; hit < 6; hit++) await attempt(`blocked ${n}`)
+  let passed = 0
+  for (let guess = 0; guess < 20; guess++) {
+    for (let n = 0; n < 490; n++) await attempt(`other ${guess} ${n}`)
+    if (await attempt('ann')) passed++
+  }
+  t.is(passed, 5)
+  t.false(await attempt('blocked 949'))
+})
+
 /** Returns how many keys the store has taken before its first refusal. */
 async function fill(group: StateGroup, store: KeyvTribeline, ttlMs?: number): Promise<number> {
   for (let count = 0; count < 1_000; count++) {
