@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { Cluster } from '../../../lib/index.js'
+import { type Cluster, CountUnavailableError } from '../../../lib/index.js'
 import { RateLimitStore } from '../../../lib/integrations/limiters/rate-limit.js'
 import { RateLimiterTribeline } from '../../../lib/integrations/limiters/rate-limiter-flexible.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
@@ -37,6 +37,8 @@ async function historyWith(stallMs: number, seed: number): Promise<string[]> {
   const problems: string[] = []
   const made = new Map<string, number>()
   const note = (key: string): void => void made.set(key, (made.get(key) ?? 0) + 1)
+  /** The key of each add that was rejected. Such an add may have counted, but only once. */
+  const rejected: string[] = []
   const calls: Promise<unknown>[] = []
   const [startMs, gapMs] = [group.sim.now, [30, 150, 500][below(3)]!]
   group.pause('c')
@@ -50,14 +52,18 @@ async function historyWith(stallMs: number, seed: number): Promise<string[]> {
     // Other traffic makes the channel notice the silence earlier than the hits would.
     if (below(2) === 0) void members[0].map('other').setAcked(key, 1, { copies: 'all' })
     if (below(4) > 0) continue
-    const failed = (): unknown => stallMs < 2_500 && problems.push('a direct add has failed')
+    const failed = (error: unknown): void => {
+      if (stallMs < 2_500 || !(error instanceof CountUnavailableError)) problems.push(`a direct add has failed: ${error}`)
+      rejected.push(key)
+    }
     calls.push(counters.add(key, 1, DIRECT).then(() => note(key), failed))
   }
   await group.within(4_000, Promise.all(calls))
   await group.run(5_000)
-  for (const [key, hits] of made) {
+  for (const key of new Set([...made.keys(), ...rejected])) {
     const { count } = counters.get(key, DIRECT)
-    if (count !== hits) problems.push(`${key} has ${count} of ${hits} hits`)
+    const [hits, unknown] = [made.get(key) ?? 0, rejected.filter(one => one === key).length]
+    if (count < hits || count > hits + unknown) problems.push(`${key} has ${count} of ${hits} hits and ${unknown} rejected`)
   }
   return problems.map(problem => `stall of ${stallMs} ms, seed ${seed}: ${problem}`)
 }
@@ -72,6 +78,10 @@ function stallsOf(seed: number): number[] {
 
 test('each hit counts once and succeeds within 1.5 s, however long its owner stalls', async t => {
   for (const seed of seeds(8)) for (const stallMs of stallsOf(seed)) t.deepEqual(await historyWith(stallMs, seed), [])
+})
+
+test('an add that is rejected during a stall counts at most once', async t => {
+  t.deepEqual(await historyWith(3_500, 150_338), [])
 })
 
 const LIMIT = 5
