@@ -53,7 +53,8 @@ async function historyWith(stallMs: number, seed: number): Promise<string[]> {
     if (below(2) === 0) void members[0].map('other').setAcked(key, 1, { copies: 'all' })
     if (below(4) > 0) continue
     const failed = (error: unknown): void => {
-      if (stallMs < 2_500 || !(error instanceof CountUnavailableError)) problems.push(`a direct add has failed: ${error}`)
+      if (stallMs < 2_500 || !(error instanceof CountUnavailableError))
+        problems.push(`a direct add has failed: ${error}`)
       rejected.push(key)
     }
     calls.push(counters.add(key, 1, DIRECT).then(() => note(key), failed))
@@ -63,7 +64,8 @@ async function historyWith(stallMs: number, seed: number): Promise<string[]> {
   for (const key of new Set([...made.keys(), ...rejected])) {
     const { count } = counters.get(key, DIRECT)
     const [hits, unknown] = [made.get(key) ?? 0, rejected.filter(one => one === key).length]
-    if (count < hits || count > hits + unknown) problems.push(`${key} has ${count} of ${hits} hits and ${unknown} rejected`)
+    if (count < hits || count > hits + unknown)
+      problems.push(`${key} has ${count} of ${hits} hits and ${unknown} rejected`)
   }
   return problems.map(problem => `stall of ${stallMs} ms, seed ${seed}: ${problem}`)
 }
