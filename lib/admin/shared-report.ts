@@ -2,6 +2,10 @@ import { bytesText, countOf, numberOf } from './figures.js'
 import { unitOf } from './keys/key-requests.js'
 import type { MemberStatus } from './requests.js'
 
+const IN_MINORITY =
+  'The members reach less than half of the hosts. If the others still run, fix the network. ' +
+  'If they are gone, start replacements, or stop all remaining servers and then start them again, which loses data that is only in memory'
+
 /** A map, counters, a leader or a deployed file, as all members together see it. */
 export interface SharedReport {
   readonly kind: 'map' | 'counters' | 'leader' | 'file'
@@ -97,14 +101,16 @@ export function sharedProblemsOf(statuses: readonly MemberStatus[]): string[] {
   const asked = new Set(statuses.map(({ name }) => name))
   // A member that has not responded may lead.
   const haveAllResponded = statuses.every(({ servers }) => servers.every(name => asked.has(name)))
-  const leaderless = [...(haveAllResponded ? candidatesOf(statuses) : [])].filter(
-    ([, all]) => !all.some(one => one.isLeader) && all.some(one => !one.isNew && one.member.state === 'ready'),
-  )
+  const leaderless = [...candidatesOf(statuses)].flatMap(([name, all]) => {
+    const ready = all.filter(one => !one.isNew && one.member.state === 'ready')
+    if (ready.length === 0 || all.some(one => one.isLeader)) return []
+    const problem = `Nobody leads ${name}, so its jobs do not run`
+    // A member knows this without the others, so its own metrics show it too.
+    if (ready.every(one => one.isInMinority)) return `${problem}. ${IN_MINORITY}`
+    return haveAllResponded ? `${problem}. Check that half of the hosts, or its quorum, are running and connected` : []
+  })
   return [
-    ...leaderless.map(
-      ([name]) =>
-        `Nobody leads ${name}, so its jobs do not run. Check that half of the hosts, or its quorum, are running and connected`,
-    ),
+    ...leaderless,
     ...statuses.flatMap(({ name, shared }) => shared.deploy?.problems.map(text => `On ${name}, ${text}`) ?? []),
   ]
 }

@@ -120,6 +120,11 @@ export class Leader extends Emitter<LeaderEvents> {
     return this.#deps.clock.monotonic() < this.#ballot.openedAtMs + VOTE_MS + RESPONSE_MS
   }
 
+  /** Whether this member cannot lead, because it reaches less than half of the hosts. For the status. @internal */
+  get isInMinority(): boolean {
+    return this.#isInMinority
+  }
+
   /** Aborts when this member stops leading. It is already aborted if this member does not lead. */
   get signal(): AbortSignal {
     return (this.isLeader && this.#term?.signal) || AbortSignal.abort()

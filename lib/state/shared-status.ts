@@ -40,6 +40,8 @@ export interface LeaderStatus {
   readonly isLeader: boolean
   /** True in the first seconds, in which the member may not vote yet. */
   readonly isNew: boolean
+  /** True while the member cannot lead, because it reaches less than half of the hosts. Release 0.10.0 leaves it out. */
+  readonly isInMinority?: boolean
 }
 
 /** How much a member uses of one of its limits. */

@@ -1,6 +1,8 @@
 import { once } from 'node:events'
+// Otherwise the metrics would load it from the disk while simulated time passes.
+import 'prom-client'
 import test from 'ava'
-import { AdminService } from '../../lib/admin/index.js'
+import { AdminService, metricsText } from '../../lib/admin/index.js'
 import { type Cluster, type ClusterOptions, createCluster, type Leader } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import type { SimHost } from '../../lib/testing/sim-process.js'
@@ -53,6 +55,15 @@ class Site extends SimCluster<Cluster> {
   get leaders(): string {
     const open = this.members.filter(({ name, node }) => node?.state === 'ready' && !name.startsWith('web'))
     return open.flatMap(({ name, node }) => (node!.leader('jobs').isLeader ? name : [])).join()
+  }
+
+  /** The problems in the report on all members, and their number in the metrics of this one. */
+  async problems(name: string): Promise<{ report: readonly string[]; metric: number }> {
+    const admin = AdminService.of(this.node(name))
+    const asked = Promise.all([admin.report(), metricsText(admin)])
+    await this.run(5_000)
+    const [{ problems }, { text }] = await asked
+    return { report: problems, metric: Number(/^tribeline_cluster_problems (\d+)/m.exec(text)?.[1]) }
   }
 
   /** Who leads during this time, with an entry for each change. An empty one stands for nobody. */
@@ -226,12 +237,37 @@ test('nobody leads after most hosts have vanished, the report says so, and a rep
   const site = await new Site().add('a', 'b', 'c', 'd')
   site.vanish('b', 'c', 'd')
   t.deepEqual(await site.watch(20_000), ['a', ''])
-  const report = AdminService.of(site.node('a')).report()
-  await site.run(5_000)
-  t.regex((await report).problems.join(), /Nobody leads jobs/)
+  t.regex((await site.problems('a')).report.join(), /Nobody leads jobs/)
   await site.add('e')
   t.is(await site.leadersAfter(8_000), 'a')
 })
+
+const REMEDIES: Record<string, (site: Site) => Promise<unknown>> = {
+  'start replacements': site => site.add('f'),
+  async 'stop all remaining servers and then start them again'(site) {
+    for (const name of 'ab') await site.drain(name)
+    await site.add('a-2', 'b-2')
+  },
+}
+for (const [remedy, follow] of Object.entries(REMEDIES)) {
+  test(`each survivor reports that nobody leads after it has forgotten the missing hosts, until you ${remedy}`, async t => {
+    const site = await new Site({ forgetMemberAfterMs: FORGET_MS }).add(...'abcde')
+    for (const name of 'edc') {
+      site.vanish(name)
+      await site.run(15_000)
+    }
+    t.is(await site.leadersAfter(FORGET_MS), '')
+    for (const name of 'ab') {
+      const { report, metric } = await site.problems(name)
+      t.deepEqual([report.length, metric], [1, 1])
+      t.regex(report[0]!, new RegExp(`^Nobody leads jobs.* less than half of the hosts.*${remedy}`))
+    }
+    await follow(site)
+    const leader = await site.leadersAfter(8_000)
+    t.regex(leader, /^a(-2)?$/)
+    t.deepEqual(await site.problems(leader), { report: [], metric: 0 })
+  })
+}
 
 test('servers that return under their names with other addresses no longer count after a drain', async t => {
   const site = await new Site().add('a', 'b', 'c')
