@@ -16,14 +16,21 @@ export class TribelineError extends Error {
   }
 }
 
+/** The codes with which a secret or certificate fails that an agent has not written or mounted yet. */
+const UNREADABLE_FILE = /\bE(NOENT|ACCES|PERM|IO|STALE|BUSY|[MN]FILE)\b/
+
 /** An option has an unknown name, a wrong value, or contradicts another option. The call has done nothing. */
 export class InvalidOptionError extends TribelineError {
   /** The option's full name, such as `membership.dropTime`. */
   readonly option: string
   /** @internal */
   constructor(option: string, expected: string, got: unknown) {
-    super('INVALID_OPTION', `Option ${option} must be ${expected}; got ${describe(got)}`)
-    this.option = option
+    const name = withoutPassword(option)
+    const text = describe(got)
+    super('INVALID_OPTION', `Option ${name} must be ${withoutPassword(expected)}; got ${text}`, {
+      retriable: UNREADABLE_FILE.test(text),
+    })
+    this.option = name
   }
 }
 
@@ -183,8 +190,16 @@ brand({
   SessionOvertakenError,
 })
 
+/**
+ * Shortens a URL to its scheme, because errors are logged. `URL.parse` would not do: a password may have unescaped characters, or be in
+ * the query, and a list of addresses is split at commas before it is checked.
+ */
+function withoutPassword(text: string): string {
+  return text.replace(/(?<!file):\/\/(.*@)?\S*/s, '://…')
+}
+
 function describe(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(value.length > 80 ? `${value.slice(0, 80)}…` : value)
+  if (typeof value === 'string') return JSON.stringify(withoutPassword(value).replace(/(?<=^.{80}).+/s, '…'))
   if (typeof value === 'function') return 'a function'
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'an array' : 'an object'

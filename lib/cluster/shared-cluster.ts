@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { InvalidStateError, SessionUnavailableError } from '../base/errors.js'
+import { InvalidOptionError, InvalidStateError, SessionUnavailableError } from '../base/errors.js'
 import { isNextBuild } from '../base/next-build.js'
 import { withoutContext } from '../base/runtime/no-context.js'
 import { HoldingClock } from '../base/runtime/node-clock.js'
@@ -74,14 +74,21 @@ export function sharedCluster(
 ): SharedCluster {
   let found: Promise<[Slot<Cluster>, ClusterOptions]> | undefined
   let joined: Promise<Cluster> | undefined
+  /** An asynchronous source may have no secret now, and a valid one at the next call. */
+  let isSecretFetched = false
 
   const forget = (error: unknown): never => {
     found = joined = undefined
+    if (isSecretFetched && error instanceof InvalidOptionError && error.option === 'secret')
+      Object.assign(error, { retriable: true })
     throw error
   }
   const find = async (): Promise<[Slot<Cluster>, ClusterOptions]> => {
-    const input = await (typeof options === 'function' ? options() : options)
+    const given = typeof options === 'function' ? options() : options
+    isSecretFetched = 'then' in Object(given)
+    const input = await given
     checkClusterOptions(input)
+    isSecretFetched &&= 'secret' in input
     const { group = DEFAULT_GROUP } = input
     const slot = slots.get(group) ?? {}
     slots.set(group, slot)

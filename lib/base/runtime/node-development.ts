@@ -1,7 +1,15 @@
+import { isMainThread } from 'node:worker_threads'
+import { isNextBuild } from '../next-build.js'
+
+/** Whether a build may have loaded the application. Any worker thread counts, because SvelteKit prerenders in one. */
+export function isInBuild(): boolean {
+  return isNextBuild() || !isMainThread || /^(build|generate)$/.test(process.argv[2] ?? '')
+}
+
 /** Whether a test runner has started this process. */
 export function isUnderTestRunner(): boolean {
   const { JEST_WORKER_ID, VITEST, NODE_TEST_CONTEXT } = process.env
-  if (JEST_WORKER_ID || VITEST || NODE_TEST_CONTEXT) return true
+  if (JEST_WORKER_ID || VITEST || NODE_TEST_CONTEXT || process.execArgv.includes('--test')) return true
   return /node_modules[\\/](\.bin[\\/])?(ava|jasmine|_?mocha)([\\/]|$)/.test(process.argv[1] ?? '')
 }
 

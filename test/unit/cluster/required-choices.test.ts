@@ -106,7 +106,7 @@ test.serial('tribeline server offers flags for what is missing', async t => {
   }
 })
 
-test.serial('with a lazy cluster, the readiness check and the log give the error', async t => {
+test.serial('with a lazy cluster, the readiness check names the option, and the log gives the error', async t => {
   setEnvironment(t, 'production')
   const records: string[] = []
   const note = (_: object, message: string): void => void records.push(message)
@@ -123,7 +123,7 @@ test.serial('with a lazy cluster, the readiness check and the log give the error
   t.deepEqual([first.status, second.status], [503, 503])
   for (const { reason, remedy } of [JSON.parse(first.text), await second.json()]) {
     t.is(reason, 'invalid option')
-    t.regex(remedy, /^Missing options: membership\n/)
+    t.regex(remedy, /^Correct the option membership\./)
   }
   t.regex(records.join(), /the start failed: Missing options: membership/)
 })
