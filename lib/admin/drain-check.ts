@@ -55,8 +55,7 @@ function checkLoss(own: MemberStatus, others: readonly MemberStatus[], applicati
     throw new DrainRefusedError(`${name} would lose ${only}, because no other member has copied it`)
   const { sessions } = holdingOf(own)
   if (isInGrid || sessions <= 0 || (disk !== undefined && disk.problem === undefined)) return
-  const isReached = (other: MemberStatus): boolean =>
-    !silent.includes(other.name) && servers.includes(other.name) !== false
+  const isReached = (other: MemberStatus): boolean => !silent.includes(other.name) && servers.includes(other.name)
   const takers = others.filter(other => isReached(other) && takesSessions(other))
   const shared = foreign?.sessions ?? 0
   const areSharedKept =

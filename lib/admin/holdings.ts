@@ -11,7 +11,7 @@ export interface Holding {
 export function holdingOf({
   sessions,
   placement,
-  isInGrid = false,
+  isInGrid,
 }: Pick<MemberStatus, 'sessions' | 'placement' | 'isInGrid'>): Holding {
   // Nobody knows how many there are in the database.
   if (isInGrid) return { sessions, share: 0 }

@@ -37,7 +37,13 @@ export class LoadWatch {
   #askedAtMs = 0
   #loop = performance.eventLoopUtilization()
   #cpu = process.cpuUsage()
-  #figures: Omit<LoadStatus, 'delayMs'> = { eventLoop: 0, cpu: 0, rssBytes: 0, heapBytes: 0, heapLimitBytes: 0 }
+  #figures: Omit<LoadStatus, 'delayMs' | 'queueWaitMs'> = {
+    eventLoop: 0,
+    cpu: 0,
+    rssBytes: 0,
+    heapBytes: 0,
+    heapLimitBytes: 0,
+  }
   #waiting: (() => void)[] = []
 
   /** `writes`: the number of writes so far. `isSimulated`: the real event loop delays no request, so it is not measured. */

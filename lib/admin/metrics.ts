@@ -62,7 +62,7 @@ function ackLatencyText(members: Iterable<MemberReport>): string {
     `# TYPE ${metric} histogram`,
   ]
   for (const { name, status } of members) {
-    if (status?.ackLatency === undefined) continue
+    if (status === undefined) continue
     const { buckets, count, sumMs } = status.ackLatency
     const member = `member=${JSON.stringify(name)}`
     lines.push(

@@ -150,7 +150,7 @@ function withKeys(run: Act, further: AdminPermission = 'keys'): Route {
 
 /**
  * Searches only by the part of an id that the list shows. Otherwise each search would confirm one more character. The members do not
- * apply this rule, because they also respond to the commands, and may run an earlier release.
+ * apply this rule, because they also respond to the commands.
  */
 async function byShownId(service: AdminService, query: SessionQuery): Promise<SessionList> {
   const idPrefix = idPrefixOf(query)

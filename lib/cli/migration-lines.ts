@@ -15,7 +15,7 @@ export function migrationLines({ members }: ClusterReport): string[] {
 function progressOf({ read, lastFullPass }: MigrationStatus): string {
   if (read === 'cluster') return 'step 2'
   if (lastFullPass === undefined) return 'step 1, no full pass yet'
-  const { startedAtMs, includesIdle, isListConfirmed, skipped, withoutRoom = 0 } = lastFullPass
+  const { startedAtMs, includesIdle, isListConfirmed, skipped, withoutRoom } = lastFullPass
   return [
     `step 1, the last full pass started at ${new Date(startedAtMs).toISOString()}`,
     ...(skipped > 0 ? [`It could not copy ${countOf(skipped, 'session')}`] : []),

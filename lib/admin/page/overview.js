@@ -45,9 +45,8 @@ export function updateOverview(report) {
   permissions = report.permissions
   askedBy = report.askedBy
   const { members, sessions, writesPerSecond } = report
-  const inGrid = members.find(({ status }) => status?.isInGrid === true)?.status
-  const database = inGrid?.database?.product ?? 'Redis'
-  part('sessions-label').textContent = inGrid ? `Sessions in use (all are in ${database})` : 'Sessions'
+  const database = members.find(({ status }) => status?.database)?.status?.database?.product
+  part('sessions-label').textContent = database ? `Sessions in use (all are in ${database})` : 'Sessions'
   part('sessions').textContent = sessions.toLocaleString()
   part('writes').textContent = rounded(writesPerSecond)
   sessionsChart.add(report.atMs, sessions)

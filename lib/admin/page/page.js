@@ -56,7 +56,7 @@ function showNoReport(error) {
 function showReport(report) {
   lastReport = report
   part('asked').textContent = visible(`reported by ${report.askedBy}, ${time(report.atMs)}`)
-  const group = report.members.find(({ status }) => status?.group !== undefined)?.status?.group
+  const group = report.members.find(({ status }) => status !== undefined)?.status?.group
   if (group !== undefined) heading.textContent = `Cluster ${visible(group)}`
   updateHealth(report)
   updateOverview(report)

@@ -27,7 +27,7 @@ let searches = 0
 export function updateSessions(report) {
   permissions = report.permissions
   memberCount = report.members.length
-  database = report.members.find(({ status }) => status?.isInGrid === true)?.status?.database?.product ?? 'Redis'
+  database = report.members.find(({ status }) => status?.database)?.status?.database?.product ?? ''
   part('with-attributes').hidden = !permissions.includes('attributes')
 }
 

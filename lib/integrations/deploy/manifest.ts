@@ -19,10 +19,7 @@ export interface Manifest {
   readonly sha256: string
   /** Set if the file can be run as a program. */
   readonly executable?: true
-  /**
-   * The permissions that the copies withhold from the group and from others. It is not signed, because earlier releases could not
-   * verify the file then. Whoever could change it can also read the file.
-   */
+  /** The permissions that the copies withhold from the group and others. It is not signed: whoever can change it can read the file. */
   readonly umask?: number
   /** Ed25519, in base64. */
   readonly signature: string

@@ -237,32 +237,20 @@ testWith('file modes')(
   },
 )
 
-testWith('file modes')(
-  'a private file has the signature of earlier releases, whose offers do not make it public',
-  async t => {
-    const { start, joinGroup } = farm(t)
-    const content = { name: 'key', version: 1, size: 4, sha256: createHash('sha256').update('good').digest('hex') }
-    const signature = sign(
-      null,
-      Buffer.from(JSON.stringify(['tribeline deploy 1', ...Object.values(content)])),
-      privateKey,
-    )
-    const earlier = { ...content, signature: signature.toString('base64') }
-    const a = await start('a')
-    writeFileSync(join(a.watchDir, 'key'), 'good', { mode: 0o600 })
-    writeFileSync(join(a.watchDir, 'key.sig'), JSON.stringify(earlier))
-    await a.sees(/^deployed key/)
-    t.is(modeOf(a.deployDir, 'key'), 0o600)
-    const stored = JSON.parse(readFileSync(join(a.deployDir, '.tribeline', 'key.sig'), 'utf8'))
-    t.deepEqual(stored, { ...earlier, umask: 0o077 })
-    await a.cluster.leave()
-
-    const old = await joinGroup('old')
-    old.channel.rpc('~deploy', request =>
-      String(request).startsWith('list') ? [earlier, stored] : Buffer.from('good'),
-    )
-    const b = await start('b')
-    await b.sees(/^deployed key/)
-    t.is(modeOf(b.deployDir, 'key'), 0o600)
-  },
-)
+testWith('file modes')('a private file that an earlier release has signed is deployed, and stays private', async t => {
+  const { start } = farm(t)
+  const content = { name: 'key', version: 1, size: 4, sha256: createHash('sha256').update('good').digest('hex') }
+  const signature = sign(
+    null,
+    Buffer.from(JSON.stringify(['tribeline deploy 1', ...Object.values(content)])),
+    privateKey,
+  )
+  const earlier = { ...content, signature: signature.toString('base64') }
+  const a = await start('a')
+  writeFileSync(join(a.watchDir, 'key'), 'good', { mode: 0o600 })
+  writeFileSync(join(a.watchDir, 'key.sig'), JSON.stringify(earlier))
+  await a.sees(/^deployed key/)
+  t.is(modeOf(a.deployDir, 'key'), 0o600)
+  const stored = JSON.parse(readFileSync(join(a.deployDir, '.tribeline', 'key.sig'), 'utf8'))
+  t.deepEqual(stored, { ...earlier, umask: 0o077 })
+})
