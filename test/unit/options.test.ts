@@ -219,7 +219,7 @@ const wrongClusters: readonly (readonly [options: unknown, message: RegExp])[] =
   [{ membership: { members: 'a:1, b' } }, /^Option membership\.members\[1\] must be 'host:port' .*; got "b"$/],
   [{ membership: { members: 1 } }, /^Option membership\.members must be a list of 'host:port'/],
   [{ membership: { members: ['a:1', 'b'] } }, /^Option membership\.members\[1\] must be 'host:port' .*; got "b"$/],
-  [{ membership: { members: ['http://a:1'] } }, /^Option membership\.members\[0\] must be .*; got "http:\/\/a:1"$/],
+  [{ membership: { members: ['http://a:1'] } }, /^Option membership\.members\[0\] must be .*; got "http:\/\/…"$/],
   [{ membership: { members: ['::1:4000'] } }, /^Option membership\.members\[0\] must be .*; got "::1:4000"$/],
 ]
 
