@@ -8,7 +8,7 @@ const secret = 'a secret that only this test knows'
 const PRODUCTION = { NODE_ENV: 'production' }
 const SET_UP = `import { createServer } from 'node:http'
   import { readSecrets, sharedCluster } from 'tribeline'
-  import { readyResponse } from 'tribeline/fetch'
+  import { fetchSession, readyResponse } from 'tribeline/fetch'
   import { clusterSession } from 'tribeline/http'
   const secret = '${secret}'
   const refused = { secret, receiver: { address: '127.0.0.1', port: 0 }, membership: { service: 'static' } }
@@ -24,6 +24,8 @@ const ENDING: Record<string, string> = {
   'Socket.IO': `const [{ Server }, { createAdapter }] = await Promise.all([import('socket.io'), import('tribeline/socket.io')])
     new Server({ adapter: createAdapter(sharedCluster(refused)) })`,
   'a readiness check': 'await readyResponse(sharedCluster(refused))',
+  'a request whose error the framework catches': `const withSession = fetchSession({ cluster: sharedCluster(refused) })
+    await withSession(new Request('http://localhost/'), () => new Response()).catch(() => {})`,
   'a rejection that the application catches too': `const cluster = sharedCluster(refused)
     cluster().catch(() => {})
     clusterSession({ cluster })`,
