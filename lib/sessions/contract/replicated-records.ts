@@ -60,7 +60,6 @@ export class ReplicatedRecords {
   constructor(deps: ReplicatedRecordsDeps) {
     const { clock, random, channel, replication, outbox, storage, isLeaving, onTransfer, signOnOf } = deps
     this.otherHosts = new OtherHosts({
-      clock,
       channel,
       copy: () => this.scope.replica.kept,
       searched: forMs => this.scope.replica.readiness.searched(forMs),
