@@ -347,7 +347,8 @@ export class EmbeddedBackend implements SessionBackend {
     const { isClient } = this.#deps.channel.local
     let isCopied = false
     const copied = ready.then(async () => {
-      if (this.#deps.storage !== undefined) await this.#askForDiskWaits()
+      if (this.#deps.storage !== undefined || this.#replicated.replica.kept.awaited.hasPeerWithDisk)
+        await this.#askForDiskWaits()
       isCopied = true
     })
     if (this.#partitionWatch !== undefined) await copied.then(() => this.#introduced())

@@ -6,7 +6,7 @@ import { creationDot, type RecordKey } from '../model/record-key.js'
 import { type DigestEntry, type MissingDots, SEEN_RANGES_MAX, SeenSet } from '../model/seen-set.js'
 import { type Dot, isTime, NEVER } from '../model/stamp.js'
 import { checkedKey } from '../records/field-codec.js'
-import type { CheckEntry, FolderState, Known, TouchEntry } from './messages.js'
+import type { CheckEntry, FolderState, Known, KnownMember, TouchEntry } from './messages.js'
 
 const MISSING_RANGES_MAX = 8_192
 const NAME_BYTES_MAX = 256
@@ -15,6 +15,7 @@ const NAME_BYTES_MAX = 256
 export type Fields = proto.replication.ReplicationMessage.$Properties
 type DotFields = proto.replication.Dot.$Properties
 type DotsFields = proto.replication.Dots.$Properties
+type MemberFields = proto.replication.Member.$Properties
 
 /** Encodes a message; see `encode`. */
 export function encodeFields(...parts: Fields[]): Uint8Array {
@@ -108,12 +109,22 @@ export function readFolder(
   }
 }
 
+/** A known member, to be encoded. */
+export function memberFields(member: KnownMember): MemberFields {
+  return { ...member, id: idBytes(member.id) }
+}
+
+/** Reads a known member. */
+export function readMember({ id, name, awayMs, gone, folder }: Decoded<MemberFields>): KnownMember {
+  return { id: readId(id), name: atMost(name, NAME_BYTES_MAX), awayMs, gone, ...(folder !== '' && { folder }) }
+}
+
 /** What a member knows in addition to its records, to be encoded. */
 export function knownFields({ digest, members, ended = [], lost = [], open = [] }: Known): Fields[] {
   return [
     { digest: digest.map(dotsFields), closedBeforeMs: digest.closedBeforeMs ?? 0 },
     {
-      members: members.map(member => ({ ...member, id: idBytes(member.id) })),
+      members: members.map(memberFields),
       ended: ended.map(({ origin, ageMs }) => ({ origin: idBytes(origin), ageMs })),
       open: open.map(idBytes),
       lost: lost.map(({ origin, ageMs }) => ({ origin: idBytes(origin), ageMs })),
@@ -127,13 +138,7 @@ export function readKnown({ digest, closedBeforeMs, members, ended, lost, open }
   const entries = atMost(digest).map(dots => readDots(dots, SEEN_RANGES_MAX))
   return {
     digest: SeenSet.from(closedBeforeMs === 0 ? entries : Object.assign(entries, { closedBeforeMs })).digest(),
-    members: atMost(members).map(({ id, name, awayMs, gone, folder }) => ({
-      id: readId(id),
-      name: atMost(name, NAME_BYTES_MAX),
-      awayMs,
-      gone,
-      ...(folder !== '' && { folder }),
-    })),
+    members: atMost(members).map(readMember),
     ...(ended.length > 0 && { ended: atMost(ended).map(({ origin, ageMs }) => ({ origin: readId(origin), ageMs })) }),
     ...(lost.length > 0 && { lost: atMost(lost).map(({ origin, ageMs }) => ({ origin: readId(origin), ageMs })) }),
     ...(open.length > 0 && { open: atMost(open).map(readId) }),

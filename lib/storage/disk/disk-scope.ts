@@ -212,7 +212,8 @@ export class DiskScope implements RecordPersistence {
     disk.hadPeers ||= copy.awaited.hasMetOthers
     const hadPeers = disk.hadPeers || copy.awaited.hasRunningPredecessor
     const { hasJournals } = disk.policy
-    return { atMs: copy.clusterTime(), copy: copy.header(), hadPeers, hasJournals, ...this.#return?.fields }
+    const { newerHosts } = copy.awaited
+    return { atMs: copy.clusterTime(), copy: copy.header(), hadPeers, hasJournals, newerHosts, ...this.#return?.fields }
   }
 
   /** Fills the copy before it has heard of other members. Returns false if the disk was closed before that was allowed. */

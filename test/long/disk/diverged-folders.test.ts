@@ -125,7 +125,7 @@ test('the wait goes on while the newer host cannot read its database', async t =
   t.deepEqual(served(hosts, 'a1', live), live)
 })
 
-test('a host with a member list is ready right after its minute', async t => {
+test('a host with a member list is ready right after its wait', async t => {
   class Listed extends OwnFolders {
     protected override optionsOf(launch: Launch): ReturnType<OwnFolders['optionsOf']> & ClusterOptions {
       const members = ['a1', 'b1'].map(name => `${this.sim.host(name).address}:4000`)
@@ -135,7 +135,7 @@ test('a host with a member list is ready right after its minute', async t => {
   const hosts = new Listed(SEED)
   await scaleDown(hosts, ['a1', 'b1'])
   const seconds = await secondsToStart(hosts, ['a1'])
-  t.true(seconds >= 60 && seconds < 64, `${seconds} s`)
+  t.true(seconds >= 10 && seconds < 14, `${seconds} s`)
 })
 
 test('the newer folder is used although the host of a stale one has met its writer, and forgotten it', async t => {

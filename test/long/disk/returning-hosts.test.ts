@@ -26,7 +26,7 @@ const KINDS = { persist: StoredCodes, diskStorage: OwnFolders }
 const BACKUP = { manager: 'backup', partitions: 4 } as const
 const HEADER = `${HEADERS}all`
 
-const isMinute = (seconds: number): boolean => seconds >= 60 && seconds < 75
+const isAwait = (seconds: number): boolean => seconds >= 10 && seconds < 15
 const wasSetAside = (hosts: PersistHosts): boolean =>
   hosts.warnings.some(text => text.includes('sessions are set aside'))
 
@@ -46,7 +46,7 @@ for (const [kind, Hosts] of Object.entries(KINDS)) {
             const seconds = await secondsToStart(hosts, next, name => {
               for (const id of served(hosts, name, ended)) undone.add(id)
             })
-            t.true(isNewestBack ? seconds < 15 : isMinute(seconds), `${next}: ${seconds} s`)
+            t.true(isNewestBack ? seconds < 15 : isAwait(seconds), `${next}: ${seconds} s`)
             t.deepEqual(served(hosts, next[0]!, live), isNewestBack ? live : [])
             if (hosts instanceof StoredCodes && (isNewestBack || offMs < HOUR_MS))
               t.is(hosts.codes(next[0]!).get('code'), 1)
@@ -76,7 +76,7 @@ for (const [kind, Hosts] of Object.entries(KINDS)) {
         return { hosts, ids }
       }
 
-      test(`${kind}: ${names} ${end} together, and each serves its sessions alone without a minute's wait`, async t => {
+      test(`${kind}: ${names} ${end} together, and each serves its sessions alone`, async t => {
         for (const name of names) {
           const { hosts, ids } = await stopped()
           t.true((await secondsToStart(hosts, [name])) < 15)
@@ -134,7 +134,7 @@ for (const [kind, Hosts] of Object.entries(KINDS)) {
   test(`${kind}: two hosts that left before a third one wait together`, async t => {
     const hosts = new Hosts(SEED)
     const { ended, live } = await scaleDown(hosts, ['a1', 'b1', 'c1'])
-    t.true(isMinute(await secondsToStart(hosts, ['a1', 'b1'], name => t.deepEqual(served(hosts, name, ended), []))))
+    t.true(isAwait(await secondsToStart(hosts, ['a1', 'b1'], name => t.deepEqual(served(hosts, name, ended), []))))
     await secondsToStart(hosts, ['c1'])
     await hosts.sim.run(3_000)
     t.deepEqual(served(hosts, 'a1', [...ended, ...live]), live)
@@ -161,14 +161,15 @@ for (const [kind, Hosts] of Object.entries(KINDS)) {
     await hosts.sim.run(2_000)
     await hosts.done(a1!.leave())
     hosts.killAll()
-    t.true(isMinute(await secondsToStart(hosts, ['a1'])))
+    t.true(isAwait(await secondsToStart(hosts, ['a1'])))
+    t.true(wasSetAside(hosts))
   })
 
   test(`${kind}: the wait ends as soon as the newer host is back`, async t => {
     const hosts = new Hosts(SEED)
     const { ended, live } = await scaleDown(hosts, ['a1', 'b1'])
     hosts.sim.start('a1')
-    await hosts.sim.run(40_000)
+    await hosts.sim.run(8_000)
     hosts.sim.start('b1')
     await hosts.sim.runUntil(() => hosts.sim.member('a1').node !== undefined, { within: 5_000 })
     t.deepEqual(served(hosts, 'a1', [...ended, ...live]), live)
@@ -290,15 +291,18 @@ test('all processes of a host that left first wait, and serve none of its sessio
   hosts.sim.start('a3')
   await hosts.sim.run(1_000)
   const started = secondsToStart(hosts, ['a1', 'a2'], name => t.deepEqual(served(hosts, name, ids), []))
-  hosts.sim.sim.schedule(30_000, 'kill', 'client', () => hosts.sim.crash('a3'))
-  t.true(isMinute((await started) + 1))
+  hosts.sim.sim.schedule(5_000, 'kill', 'client', () => hosts.sim.crash('a3'))
+  // The process that takes the lock over waits anew.
+  t.true(isAwait((await started) - 5))
+  for (const name of ['a1', 'a2']) t.is(hosts.states(name, ids), 'unavailable unavailable')
 })
 
 test('a host does not mistake a new, empty host for the newer one', async t => {
   const { hosts, ended, live } = await scaledDown('a1', 'b1')
   await hosts.started('n1')
   await logIn(hosts, 'n1')
-  t.true(isMinute(await secondsToStart(hosts, ['a1'])))
+  t.true(isAwait(await secondsToStart(hosts, ['a1'])))
+  t.is(hosts.states('a1', ended), 'unavailable')
   await secondsToStart(hosts, ['b1'])
   await hosts.sim.run(3_000)
   t.deepEqual(served(hosts, 'a1', [...ended, ...live]), live)

@@ -24,17 +24,22 @@ export async function drain(hosts: PersistHosts, ...names: string[]): Promise<vo
   for (const name of names) hosts.sim.crash(name)
 }
 
-/** Starts processes together, and returns the seconds until all are ready. `check` is called for each as soon as it serves. */
+/**
+ * Starts processes together, and returns the seconds until all are ready. `check` is called for each as soon as it serves, and
+ * `meanwhile` after each step.
+ */
 export async function secondsToStart(
   hosts: PersistHosts,
   names: readonly string[],
   check: (name: string) => void = () => {},
+  meanwhile: () => void = () => {},
 ): Promise<number> {
   const { sim } = hosts
   const sinceMs = sim.sim.now
   const areReady = (): boolean => {
     const serving = names.filter(name => sim.member(name).node !== undefined)
     serving.forEach(check)
+    meanwhile()
     return serving.length === names.length && names.every(name => sim.node(name).startupProblem === undefined)
   }
   for (const name of names) sim.start(name)
@@ -75,4 +80,55 @@ export async function scaleDown(hosts: PersistHosts, names: readonly string[]): 
 export async function scaledDown(...names: string[]): Promise<Logins & { readonly hosts: StoredCodes }> {
   const hosts = new StoredCodes(SEED)
   return { hosts, ...(await scaleDown(hosts, names)) }
+}
+
+/** Users who keep sending their cookies to each process that serves. */
+export class Visitors {
+  /** How long after the first start a process first did not know a logged-in user. A page would have replaced that user's cookie. */
+  lostAfterMs = Infinity
+  /** The processes that have served a session after its logout. */
+  readonly undoneAt: Set<string> = new Set()
+  readonly #hosts: PersistHosts
+  readonly #logins: Logins
+  readonly #sinceMs: number
+
+  constructor(hosts: PersistHosts, logins: Logins) {
+    this.#hosts = hosts
+    this.#logins = logins
+    this.#sinceMs = hosts.sim.sim.now
+  }
+
+  /** The result of {@link statesAt} once all sessions are back, and the 503 is over. */
+  get rightStates(): string {
+    return [...this.#logins.live.map(() => 'current'), ...this.#logins.ended.map(() => 'absent')].join(' ')
+  }
+
+  statesAt(name: string): string {
+    return this.#hosts.states(name, [...this.#logins.live, ...this.#logins.ended])
+  }
+
+  /** As {@link secondsToStart}. */
+  start(...names: string[]): Promise<number> {
+    return secondsToStart(this.#hosts, names, () => {}, this.visit)
+  }
+
+  async browse(forMs: number): Promise<void> {
+    const { sim } = this.#hosts
+    const untilMs = sim.sim.now + forMs
+    const isOver = (): boolean => {
+      this.visit()
+      return sim.sim.now >= untilMs
+    }
+    await sim.runUntil(isOver, { within: forMs + 5_000 })
+  }
+
+  readonly visit: () => void = () => {
+    for (const { name, node } of this.#hosts.sim.members) {
+      // A request waits while a member catches up.
+      if (node?.state !== 'ready' || !node.sessions.fresh) continue
+      if (this.#hosts.states(name, this.#logins.live).includes('absent'))
+        this.lostAfterMs = Math.min(this.lostAfterMs, this.#hosts.sim.sim.now - this.#sinceMs)
+      if (served(this.#hosts, name, this.#logins.ended).length > 0) this.undoneAt.add(name)
+    }
+  }
 }

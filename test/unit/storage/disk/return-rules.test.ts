@@ -1,4 +1,5 @@
 import test from 'ava'
+import type { KnownMember } from '../../../../lib/replication/messages/messages.js'
 import type { HostReport } from '../../../../lib/replication/other-hosts.js'
 import {
   judgeReturn,
@@ -12,7 +13,9 @@ const OPTIONS = { awaitMembersMs: 10_000, startupClearAfterMs: DAY_MS }
 const NOW_MS = 10 * DAY_MS
 const AT_MS = 7 * DAY_MS
 
-const FIRST: Returning = { atMs: AT_MS, isOld: false, hasLeftFirst: true, hasWrites: true, others: [{ name: 'b' }] }
+const host = (name: string): KnownMember => ({ id: name, name, awayMs: 0, gone: false })
+
+const FIRST: Returning = { atMs: AT_MS, isOld: false, hasLeftFirst: true, hasWrites: true, others: [host('b')] }
 const CRASHED: Returning = { ...FIRST, isOld: true, hasLeftFirst: false }
 const LAST: Returning = { ...CRASHED, others: [] }
 
@@ -27,21 +30,35 @@ const running = (history: Partial<HostReport['history']>): Pick<ReturnEvidence, 
 const back = (laterMs: number, folder?: string): Pick<ReturnEvidence, 'reports'> => ({
   reports: [{ name: 'b', folder, unusedAtMs: AT_MS + laterMs }],
 })
-const waited = (waitedMs: number, totalWaitedMs = waitedMs): Partial<ReturnEvidence> => ({ waitedMs, totalWaitedMs })
+const waited = (waitedMs: number): Partial<ReturnEvidence> => ({ waitedMs })
 const resumed = (laterMs: number, agoMs = 0, hasMetWriter = true): HostReport => ({
   ...running({ hasWrites: true, hasMetWriter }).reports[0]!,
   pause: { fromMs: AT_MS + laterMs, untilMs: NOW_MS - agoMs },
 })
+const STARTING = { reports: [{ name: 'b' }] }
 const READING = { reports: [{ name: 'b', isReading: true }] }
 
 const TABLE: [string, Returning, Partial<ReturnEvidence>, ReturnVerdict][] = [
-  ['left first, within the minute', FIRST, waited(59_000), 'wait'],
-  ['left first, after the minute', FIRST, waited(60_000), 'set aside'],
-  ['left first, just restarted after the minute', FIRST, waited(9_000, 90_000), 'wait'],
-  ['left first, restarted after the minute', FIRST, waited(10_000, 90_000), 'set aside'],
+  ['left first, within awaitMembersMs', FIRST, waited(9_999), 'wait'],
+  ['left first, after awaitMembersMs', FIRST, waited(10_000), 'set aside'],
+  ['left first, while the newer host starts', FIRST, { ...STARTING, ...waited(59_000) }, 'wait'],
+  ['left first, while the start of the newer host hangs', FIRST, { ...STARTING, ...waited(60_000) }, 'set aside'],
+  [
+    'left first, while one of two newer hosts starts',
+    { ...FIRST, others: [host('b'), host('c')] },
+    { ...STARTING, ...waited(10_000) },
+    'set aside',
+  ],
+  [
+    'left first and old, while the newer host starts',
+    { ...FIRST, isOld: true },
+    { ...STARTING, ...waited(10_000) },
+    'set aside',
+  ],
+  ['left first, when a host that left later has waited too', FIRST, { ...back(1), ...waited(10_000) }, 'set aside'],
   ['left first, beside a member with its writes', FIRST, running({ hasWrites: true }), 'use'],
   ['left first, beside a member that remembers it', FIRST, running({ remembersWriter: true }), 'use'],
-  ['left first, beside a member that began empty', { ...FIRST, others: [{ name: 'c' }] }, running({}), 'wait'],
+  ['left first, beside a member that began empty', { ...FIRST, others: [host('c')] }, running({}), 'wait'],
   ['left first, beside the newer host without its database', FIRST, running({}), 'use'],
   ['left first and old, beside the same', { ...FIRST, isOld: true }, running({}), 'wait'],
   [
@@ -53,7 +70,7 @@ const TABLE: [string, Returning, Partial<ReturnEvidence>, ReturnVerdict][] = [
   ['left first without any write, beside any member', { ...FIRST, hasWrites: false }, running({}), 'use'],
   ['left first, beside an older backup', FIRST, back(-1), 'use'],
   ['left first, beside a host that left later and waits too', FIRST, back(1), 'wait'],
-  ['left first, beside another folder', { ...FIRST, others: [{ name: 'b', folder: 'x' }] }, back(-1, 'y'), 'wait'],
+  ['left first, beside another folder', { ...FIRST, others: [{ ...host('b'), folder: 'x' }] }, back(-1, 'y'), 'wait'],
   ['old, beside a member that has forgotten it', LAST, running({ hasWrites: true }), 'discard'],
   ['old, beside a member that remembers it', LAST, running({ hasWrites: true, remembersWriter: true }), 'use'],
   ['old, beside a group that began empty two days ago', LAST, running({ beganAtMs: NOW_MS - 2 * DAY_MS }), 'discard'],
@@ -72,9 +89,6 @@ const TABLE: [string, Returning, Partial<ReturnEvidence>, ReturnVerdict][] = [
 
 for (const [title, returning, evidence, verdict] of TABLE) {
   test(`a folder that returns: ${title}: ${verdict}`, t => {
-    t.is(
-      judgeReturn(returning, { reports: [], nowMs: NOW_MS, waitedMs: 0, totalWaitedMs: 0, ...evidence }, OPTIONS),
-      verdict,
-    )
+    t.is(judgeReturn(returning, { reports: [], nowMs: NOW_MS, waitedMs: 0, ...evidence }, OPTIONS), verdict)
   })
 }
