@@ -85,7 +85,7 @@ export async function scaledDown(...names: string[]): Promise<Logins & { readonl
 /** Users who keep sending their cookies to each process that serves. */
 export class Visitors {
   /** How long after the first start a process first did not know a logged-in user. A page would have replaced that user's cookie. */
-  lostAfterMs = Infinity
+  lostAfterMs: number = Infinity
   /** The processes that have served a session after its logout. */
   readonly undoneAt: Set<string> = new Set()
   readonly #hosts: PersistHosts

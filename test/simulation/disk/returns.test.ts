@@ -19,7 +19,7 @@ test('a host that left first waits 10 s, and then serves its maps without its se
   t.is(hosts.codes('a1').get('code'), 1)
   t.regex(await problems(), /has a problem with its disk: Its sessions are set aside, because \S+ kept serving/)
   t.regex(await problems(), /still awaits a response from \S+, so unknown session ids get status 503/)
-  t.regex(hosts.warnings.join('\n'), /^a1: Its sessions are set aside.* tribeline-old-sessions/m)
+  t.regex(hosts.warnings.join('\n'), /^a1: Its sessions are set aside.* status 503.* tribeline-old-sessions/m)
   const since = await logIn(hosts, 'a1')
   await secondsToStart(hosts, ['b1'])
   await hosts.sim.run(3_000)
