@@ -97,16 +97,8 @@ function readDots({ origin, base, ranges }: Decoded<DotsFields>, rangesMax: numb
 }
 
 /** Reads what a member says about its shared folder. */
-export function readFolder(
-  fields: Omit<FolderState, 'hasCheckedTables'> & { readonly hasCheckedTables?: boolean | null | undefined },
-): FolderState {
-  const { id, isHolder, hasStarted, hasCheckedTables } = fields
-  return {
-    id: atMost(id, NAME_BYTES_MAX),
-    isHolder,
-    hasStarted,
-    ...(typeof hasCheckedTables === 'boolean' && { hasCheckedTables }),
-  }
+export function readFolder({ id, isHolder, hasStarted, hasCheckedTables }: FolderState): FolderState {
+  return { id: atMost(id, NAME_BYTES_MAX), isHolder, hasStarted, hasCheckedTables }
 }
 
 /** A known member, to be encoded. */

@@ -293,11 +293,11 @@ test('a digest says that its sender has no disk', t => {
 })
 
 test('a digest names the shared folder of its sender', t => {
-  const folder = { id: 'f', isHolder: true, hasStarted: true }
+  const folder = { id: 'f', isHolder: true, hasStarted: true, hasCheckedTables: true }
   const message: ReplicationMessage = { kind: 'digest', digest, members, ready: true, folder }
   const bytes = encodeMessage(message)
   t.deepEqual(decodeMessage(bytes), message)
-  t.deepEqual([...bytes.subarray(-10)], [...varint((33 << 3) | 2), 7, 10, 1, 102, 16, 1, 24, 1])
+  t.deepEqual([...bytes.subarray(-12)], [...varint((33 << 3) | 2), 9, 10, 1, 102, 16, 1, 24, 1, 32, 1])
 })
 
 test('a response says that its sender distrusts the receiver', t => {
