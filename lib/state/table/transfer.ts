@@ -30,6 +30,8 @@ export class Donation {
   readonly #table: Table
   #writer = new RowWriter()
   readonly #theirs: VersionVector | undefined
+  /** Later rows have only later writes. Without this end, a growing table would prolong its donation. */
+  readonly #top: number
   #isFull: boolean
   #row = 0
   #index = 0
@@ -39,6 +41,7 @@ export class Donation {
     this.#table = table
     this.seen = table.seen.clone()
     this.#theirs = theirs
+    this.#top = table.rows.top
     this.#isFull = isFull || theirs?.covers(table.forgotten) !== true
   }
 
@@ -49,7 +52,7 @@ export class Donation {
     writer.clear()
     const deletes =
       this.#isFull && this.#row === 0 && theirs !== undefined ? { deletes: this.#table.deletes } : undefined
-    const endRow = Math.min(rows.top, this.#row + SCAN_ROWS)
+    const endRow = Math.min(this.#top, this.#row + SCAN_ROWS)
     for (; this.#row < endRow && writer.length < CHUNK_BYTES; this.#row++) {
       const row = this.#row
       if (!rows.has(row)) continue
@@ -57,7 +60,7 @@ export class Donation {
       else if (this.#isFull && shown.has(row)) writer.add(this.#table.withoutValue(row))
     }
     const chunk = { index: this.#index++, isFull: this.#isFull, rows: writer.since(0), ...deletes }
-    if (this.#row < rows.top) return chunk
+    if (this.#row < this.#top) return chunk
     // A finished donation may be kept, but its buffer must not be.
     this.#writer = new RowWriter()
     const { forgotten, lastTime: time } = this.#table
