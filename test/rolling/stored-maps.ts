@@ -47,12 +47,11 @@ class Site extends PersistHosts {
     for (const name of names) this.#versions.set(name, version)
     this.#steps.push(`start ${names} ${version}`)
     await this.started(...names)
-    const isColdStart = this.#running.length === 0
     if (!version.endsWith('without the map')) this.#running.push(...names)
     this.#check()
     // A host without valid files awaits no folder, so it can be ready before another has opened the map. It can only delete what it has.
     const sizes = (): Set<number> => new Set(this.#running.map(name => this.sim.node(name).map('codes').size))
-    if (isColdStart) await this.sim.runUntil(() => sizes().size <= 1, { within: 1_000, what: 'all have the keys' })
+    await this.sim.runUntil(() => sizes().size <= 1, { within: 1_000, what: 'all have the keys' })
   }
 
   /** Stops the processes one after the other. Those that remain go on writing. */
@@ -180,7 +179,7 @@ async function restart(site: Site, hosts: string, [versions, mustKeep]: (typeof 
 
 /** Histories that chance rarely produces. The site checks at each step that no deleted key is back. */
 const HISTORIES: Record<string, (site: Site) => Promise<void>> = {
-  async 'a host with current files joins a group that was rolled back'(site) {
+  async 'a host with files joins a group that has begun without them'(site) {
     await site.start('a', 'new')
     await site.work()
     await site.quit()

@@ -103,7 +103,7 @@ test('a host follows with one copy, and only while it has files, none of its pro
   await hosts.fill('a2', 'b1')
   const copies = async (): Promise<string[]> => hosts.sim.run(3_000).then(() => hosts.copiesBeside('b1'))
   const room = await hosts.open('b1')
-  t.deepEqual(await copies(), ['a1'])
+  t.deepEqual([hosts.copiesBeside('b1'), await copies()], [['a1'], ['a1']])
   const others = [await hosts.open('a2'), await hosts.open('a3')]
   t.deepEqual(await copies(), ['a2', 'a3'])
   for (const other of others) other.close()

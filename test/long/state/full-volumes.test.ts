@@ -136,7 +136,10 @@ for (const [shortage, begin] of Object.entries(SHORTAGES)) {
       t.true(await hosts.done(hosts.store(writer, 'tokens').delete('used')))
       t.is(await hosts.get('a1', 'tokens', 'kept'), 'old')
       if (writer !== 'm1')
-        t.not((await hosts.done(hosts.sim.node(writer).map('plain').setAcked('key', 1))).outcome, 'met')
+        t.not(
+          (await hosts.done(hosts.sim.node(writer).map('plain').setAcked('key', 'x'.repeat(VALUE_BYTES)))).outcome,
+          'met',
+        )
       hosts.killAll()
       makeRoom(hosts)
       await hosts.started('a3')
@@ -208,10 +211,12 @@ test('a cache that fills the volume does not make a store with persist: true rej
 test('a store with persist: true that has filled the volume takes sets again when its keys have expired', async t => {
   const hosts = new SmallHosts()
   await hosts.started('a1')
+  // Their snapshot must borrow some of the room of the sessions.
+  await hosts.write('a1', 'tokens', 40)
   const set = (key: string) => hosts.done(hosts.store('a1', 'tokens').set(key, 'x'.repeat(VALUE_BYTES), 60_000))
   await t.throwsAsync(
     async () => {
-      for (let n = 0; n < 500; n++) await set(`key ${n}`)
+      for (let n = 0; n < 500; n++) await set(`short ${n}`)
     },
     { code: 'STORE_FULL', message: /volume/ },
   )

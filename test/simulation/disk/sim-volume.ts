@@ -196,7 +196,9 @@ export class SimVolume {
       remove: file => this.remove(checked('remove', file)),
       volumeBytes: (folder, part) => {
         checked('volumeBytes', folder)
-        return part === 'free' ? (this.room?.bytes ?? Math.min(this.freeBytes, this.leftBytes)) : (this.sizeBytes ?? 0)
+        // With a size, `room` is a quota, which a volume does not report.
+        if (this.sizeBytes !== undefined) return part === 'free' ? this.leftBytes : this.sizeBytes
+        return part === 'free' ? (this.room?.bytes ?? this.freeBytes) : 0
       },
     }
   }
