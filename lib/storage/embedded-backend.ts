@@ -224,10 +224,7 @@ export class EmbeddedBackend implements SessionBackend {
   }
 
   stats(): ScopeStats {
-    return sumOf(
-      [this.#replicated.stats(), this.#partitioned?.stats().replication ?? NOTHING, this.#closedStats],
-      PAUSES,
-    )
+    return sumOf([this.#replicated.stats(), this.#partitioned?.stats() ?? NOTHING, this.#closedStats], PAUSES)
   }
 
   /** Gives all partitions to other members. What cannot be given away in time is counted. */
@@ -321,7 +318,7 @@ export class EmbeddedBackend implements SessionBackend {
   async #closeUnused(partitioned: PartitionedStore): Promise<void> {
     await this.#until(() => partitioned.ready && !partitioned.partitions.introductions.areUsing)
     if (this.#isClosed) return
-    this.#closedStats = withClosed(this.#closedStats, partitioned.stats().replication)
+    this.#closedStats = withClosed(this.#closedStats, partitioned.stats())
     partitioned.close()
     this.topology.partitioned = undefined
     this.store.detach()

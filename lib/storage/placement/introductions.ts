@@ -58,11 +58,6 @@ export class Introductions {
     return this.#heard.has(id) || this.#without.has(id)
   }
 
-  /** Whether a member's announcement has arrived here, on whatever way. */
-  hasHeardOf(id: MemberId): boolean {
-    return this.#announcements.get(id) !== undefined
-  }
-
   heard(id: MemberId): void {
     this.#heard.add(id)
   }

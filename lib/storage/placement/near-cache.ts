@@ -55,9 +55,7 @@ export class NearCache {
   readonly #deps: NearCacheDeps
   /** Without recent deltas, because nobody asks for them here. */
   readonly #limits: SharedLimits
-  /** Writes that too few owners acknowledged in time. */
-  failedWrites = 0
-  /** Those of them that no owner acknowledged. */
+  /** Writes that no owner acknowledged in time. */
   lostWrites = 0
   /** The writes that wait for acknowledgements. */
   readonly #pending = new Set<OwnerWrite>()
@@ -181,9 +179,8 @@ export class NearCache {
           const mergeIntoCopy = (): void => {
             for (const frame of frames) partitions.receive(frame, topic.local)
           }
-          const write = new OwnerWrite(this.#deps, partition, frames, options, ({ applied, wanted }) => {
+          const write = new OwnerWrite(this.#deps, partition, frames, options, ({ applied }) => {
             this.#pending.delete(write)
-            if (applied < wanted) this.failedWrites++
             if (applied > 0) return mergeIntoCopy()
             this.lostWrites++
             if (this.#replicas.get(partition) === replica) this.drop(partition)

@@ -22,6 +22,7 @@ import type { Outbox } from '../../replication/outbox.js'
 import type { MemberStorage } from '../../replication/record-persistence.js'
 import type { ObjectBudget } from '../../replication/records/table-memory.js'
 import type { Replica } from '../../replication/replica.js'
+import type { ScopeStats } from '../../replication/replica-scope.js'
 import type { LoadOutcome } from '../../sessions/contract/absent-ids.js'
 import type { Ownership } from '../../sessions/contract/topology.js'
 import { RESERVED_PREFIX } from '../../sessions/session/attribute-scope.js'
@@ -36,14 +37,7 @@ import type { PartitionCopy } from './partition-copy.js'
 import { Partitions, type PartitionsObserver } from './partitions.js'
 import { PersistedPartitions } from './persisted-partitions.js'
 import type { Place, PlacementOptions } from './placement.js'
-import {
-  type LoadCounts,
-  NOTHING,
-  type PartitionedStats,
-  SHARED_BY_COPIES,
-  sumOf,
-  withClosed,
-} from './placement-stats.js'
+import { NOTHING, SHARED_BY_COPIES, sumOf, withClosed } from './placement-stats.js'
 import { isPromiseRequest, Promises } from './promises.js'
 import type { Invalidation } from './recent-invalidations.js'
 import { ALL_PLACEMENT_RULES, type PlacementRules } from './rules.js'
@@ -101,7 +95,6 @@ export class PartitionedStore implements RecordStore {
   readonly #loader: Loader
   readonly #promises: Promises
   readonly #rpc: RpcChannel
-  readonly #loads: LoadCounts = { here: 0, gone: 0, none: 0, busy: 0 }
   /** Writes that some clients have seen, and that died with all members that had them. */
   readonly #lost = new LRUCache<string, true>(upTo(LOST_MAX))
   /** Why the last records ended here, by their ids. A logout is final. But another owner may know of an access after an expiry. */
@@ -304,19 +297,10 @@ export class PartitionedStore implements RecordStore {
     return this.#writer(key)?.invalidate(key, send, last)
   }
 
-  stats(): PartitionedStats {
-    const copies = [...this.partitions.copies.values()]
-    return {
-      held: copies.length,
-      led: this.partitions.led.size,
-      complete: copies.filter(({ isComplete }) => isComplete).length,
-      records: copies.reduce((sum, { replica }) => sum + replica.size, 0),
-      guestRecords: this.#nearCache.size,
-      watched: this.#accesses.watched.size,
-      loads: { ...this.#loads },
-      guestWritesFailed: this.#nearCache.failedWrites,
-      replication: sumOf([this.#closedStats, ...copies.map(copy => copy.stats())], SHARED_BY_COPIES),
-    }
+  /** The sums of all copies. Closed ones add only their counters. */
+  stats(): ScopeStats {
+    const open = Array.from(this.partitions.copies.values(), copy => copy.stats())
+    return sumOf([this.#closedStats, ...open], SHARED_BY_COPIES)
   }
 
   /** Call when a fully replicated record was invalidated. If no owner responds, a load of it then says "gone", not "busy". */
@@ -362,9 +346,7 @@ export class PartitionedStore implements RecordStore {
     if (loaded.kind === 'record' && this.#hasInvalidated(id, loaded.record.key)) return 'gone'
     if (loaded.kind === 'record') this.#keep(partition, loaded.record, loaded.from)
     else if (loaded.kind !== 'busy' && key !== undefined) this.#nearCache.forget(partition, key)
-    const outcome: keyof LoadCounts = loaded.kind === 'record' ? 'here' : loaded.kind
-    this.#loads[outcome]++
-    return outcome
+    return loaded.kind === 'record' ? 'here' : loaded.kind
   }
 
   /** A copy that only lacked the client's last write gets it with the record. */

@@ -1,39 +1,6 @@
 import { ReplicaCounters } from '../../replication/model/stats.js'
 import type { ScopeStats } from '../../replication/replica-scope.js'
 
-/** How many loads had each outcome. Records that were here already are not counted. */
-export interface LoadCounts {
-  /** The record was brought here. */
-  here: number
-  /** The record had ended. */
-  gone: number
-  /** There is no such record. */
-  none: number
-  /** No member that can know has responded in time. */
-  busy: number
-}
-
-/** Figures of the records in a `PartitionedStore`. */
-export interface PartitionedStats {
-  /** Partitions of which this member has a copy. */
-  readonly held: number
-  /** Partitions of which this member should be the primary. */
-  readonly led: number
-  /** Copies that have everything that the partition's other owners have. */
-  readonly complete: number
-  /** Records in copies. */
-  readonly records: number
-  /** Entries of the near cache. */
-  readonly guestRecords: number
-  /** Records that this member asks about until they end. */
-  readonly watched: number
-  readonly loads: Readonly<LoadCounts>
-  /** Writes to partitions that are not here, which too few owners acknowledged in time. */
-  readonly guestWritesFailed: number
-  /** The sums of all copies. Closed ones add only their counters. */
-  readonly replication: ScopeStats
-}
-
 /** Pauses stop the whole process, so each scope counts them. */
 export const PAUSES: readonly (keyof ScopeStats)[] = ['stalls', 'fencedMs', 'fenceTimeouts']
 /** The copies of partitions also share their memory, and each one reports all of it. */

@@ -23,18 +23,20 @@ test('each session lies on two of five members, and every member can load and ch
   }
 })
 
-test('the figures tell how loads ended', async t => {
+test('a member without partitions caches what it loads, and counts a write that no owner gets', async t => {
   const group = await placedGroup(1, ['a', 'b', 'c'], { weight: name => (name === 'c' ? 0 : 1) })
   const { store, sessions } = group.node('c')
   const { id } = group.node('a').sessions.create()
   await settled(group, store.load(id, []))
   await settled(group, store.load('unknown', []))
-  t.like(store.stats(), { held: 0, led: 0, records: 0, guestRecords: 1 })
-  t.deepEqual(store.stats().loads, { here: 1, gone: 0, none: 1, busy: 0 })
+  t.deepEqual(
+    [store.partitions.copies.size, store.partitions.led.size, store.stats().records, store.cached],
+    [0, 0, 0, 1],
+  )
   group.partition(['c'], ['a', 'b'])
   const write = sessions.commit(sessions.find(id)!.set('a', 1), { ack: 'applied', copies: 1 })
   t.is(await settled(group, stored(write)), undefined)
-  t.is(store.stats().guestWritesFailed, 1)
+  t.is(store.unacknowledged.lost, 1)
 })
 
 test('a member that is cut off does not take a session for expired that others may have used', async t => {

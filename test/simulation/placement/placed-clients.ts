@@ -176,7 +176,7 @@ export class PlacedClients {
       // A process that has never heard of the members that hold it cannot know better.
       const { partitions } = member.store
       const isReachable = this.#stage.up.some(
-        ({ channel, store }) => store.has(key) && partitions.introductions.hasHeardOf(channel.local.id),
+        ({ channel, store }) => store.has(key) && partitions.weightOf(channel.local.id) !== undefined,
       )
       if (isReachable) this.#stage.fail('an empty session was shown')
       delete client.session

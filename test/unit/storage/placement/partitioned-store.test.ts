@@ -42,10 +42,14 @@ function loneStore(
   return { store, clock }
 }
 
+function completeCopiesOf({ partitions }: PartitionedStore): number {
+  return [...partitions.copies.values()].filter(({ isComplete }) => isComplete).length
+}
+
 test('the partitions of a new group are complete at once, unless the member has started without a peer', t => {
   const completeAfter = (isInDoubt: boolean, ms: number): number => {
     const start = { isInDoubt: () => isInDoubt, formerName: () => undefined, formerOwners: () => [] }
-    return loneStore({ start }, ms).store.stats().complete
+    return completeCopiesOf(loneStore({ start }, ms).store)
   }
   t.deepEqual([completeAfter(false, 600), completeAfter(true, 600), completeAfter(true, 2_000)], [128, 0, 128])
 })
@@ -76,10 +80,9 @@ test('all partitions together keep no more in memory than one scope', t => {
     if (n % 4 === 0) store.invalidate(key)
   }
   clock.advance(500)
-  const { replication, ...placement } = store.stats()
-  const loads = { here: 0, gone: 0, none: 0, busy: 0 }
-  const guests = { guestRecords: 0, watched: 0, loads, guestWritesFailed: 0 }
-  t.deepEqual(placement, { held: 128, led: 128, complete: 128, records: 1_500, ...guests })
+  const replication = store.stats()
+  const { copies, led } = store.partitions
+  t.deepEqual([copies.size, led.size, completeCopiesOf(store), store.cached], [128, 128, 128, 0])
   t.is(replication.records, 1_500)
   t.is(replication.startedAlone, 128)
   t.true(replication.unpacked <= 500)
