@@ -19,14 +19,9 @@ interface Advertiser {
 export class AdvertisementBoard {
   readonly #budgetBytes: number
   #next = 0
-  #oversized = 0
 
   constructor(budgetBytes: number) {
     this.#budgetBytes = budgetBytes
-  }
-
-  get oversized(): number {
-    return this.#oversized
   }
 
   collect(advertisers: readonly Advertiser[]): Advertisement[] {
@@ -37,11 +32,7 @@ export class AdvertisementBoard {
       const index = (start + step) % advertisers.length
       const { name } = advertisers[index] as Advertiser
       const bytes = advertisers[index]?.advertise()
-      if (bytes === undefined) continue
-      if (bytes.length > ADVERTISEMENT_BYTES_MAX) {
-        this.#oversized++
-        continue
-      }
+      if (bytes === undefined || bytes.length > ADVERTISEMENT_BYTES_MAX) continue
       const cost = Buffer.byteLength(name) + bytes.length + OVERHEAD_BYTES
       if (cost > left || chosen.length >= ADVERTISEMENTS_MAX) {
         this.#next = index

@@ -12,10 +12,6 @@ export interface SimEvent {
 export class EventHeap {
   readonly #heap: SimEvent[] = []
 
-  get size(): number {
-    return this.#heap.length
-  }
-
   peek(): SimEvent | undefined {
     return this.#heap[0]
   }

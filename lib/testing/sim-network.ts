@@ -62,10 +62,6 @@ export interface SimNetworkStats {
   datagrams: number
   /** Lost at random, to a cut link, or because a paused process had 256 waiting. */
   datagramsLost: number
-  /** Doubled at random. */
-  datagramsDuplicated: number
-  /** Held back at random. */
-  datagramsReordered: number
   /** Attempts to open a stream. */
   connects: number
 }
@@ -76,8 +72,6 @@ export class SimNetwork {
   readonly stats: SimNetworkStats = {
     datagrams: 0,
     datagramsLost: 0,
-    datagramsDuplicated: 0,
-    datagramsReordered: 0,
     connects: 0,
   }
   readonly #sim: Simulator
@@ -347,16 +341,10 @@ export class SimNetwork {
     }
     const from: Endpoint = { host: loopback ? LOOPBACK : own, port: socket.port }
     let copies = 1
-    if (random.chance(quality.duplication)) {
-      copies = 2
-      this.stats.datagramsDuplicated++
-    }
+    if (random.chance(quality.duplication)) copies = 2
     for (; copies > 0; copies--) {
       let delayMs = link.delayMs(random)
-      if (random.chance(quality.reordering)) {
-        delayMs += random.between(0, 10 * quality.maxDelayMs)
-        this.stats.datagramsReordered++
-      }
+      if (random.chance(quality.reordering)) delayMs += random.between(0, 10 * quality.maxDelayMs)
       this.#sim.schedule(delayMs, 'datagram', address, () => {
         if (!link.cut) this.#deliver(address, to, bytes, from)
       })

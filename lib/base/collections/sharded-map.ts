@@ -7,11 +7,6 @@ const SHARDS = 128
  */
 export class ShardedMap<V> {
   readonly #shards: Map<string, V>[] = Array.from({ length: SHARDS }, () => new Map<string, V>())
-  #size = 0
-
-  get size(): number {
-    return this.#size
-  }
 
   get(key: string): V | undefined {
     return this.#shard(key).get(key)
@@ -22,20 +17,11 @@ export class ShardedMap<V> {
   }
 
   set(key: string, value: V): void {
-    const shard = this.#shard(key)
-    const before = shard.size
-    shard.set(key, value)
-    this.#size += shard.size - before
+    this.#shard(key).set(key, value)
   }
 
   delete(key: string): boolean {
-    const deleted = this.#shard(key).delete(key)
-    if (deleted) this.#size--
-    return deleted
-  }
-
-  *keys(): IterableIterator<string> {
-    for (const shard of this.#shards) yield* shard.keys()
+    return this.#shard(key).delete(key)
   }
 
   #shard(key: string): Map<string, V> {

@@ -121,27 +121,26 @@ export class DialBook {
     return entry.endpoint
   }
 
-  /** The dial is over. A failure makes the address wait. Returns false when no such dial was out. */
-  finished(endpoint: Endpoint, success: boolean, nowMs: number): boolean {
+  /** The dial is over. A failure makes the address wait. */
+  finished(endpoint: Endpoint, success: boolean, nowMs: number): void {
     const key = endpointKey(endpoint)
     const entry = this.#entries.get(key)
-    if (!entry?.active) return false
+    if (!entry?.active) return
     entry.active = false
     this.#active--
     if (success) {
       this.#entries.delete(key)
-      return true
+      return
     }
     if (entry.isBack) {
       entry.isBack = false
       entry.notBeforeMs = nowMs + GAP_MIN_MS
-      return true
+      return
     }
     entry.failures++
     const { backOffMinMs, backOffMaxMs } = this.#options
     const span = Math.min(backOffMaxMs, backOffMinMs * 2 ** Math.min(entry.failures, 16))
     entry.notBeforeMs = nowMs + backOffMinMs + jitter(this.#random, span - backOffMinMs)
-    return true
   }
 
   sweep(nowMs: number): void {

@@ -22,9 +22,9 @@ export function isAtOnce(receipt: Promise<unknown>): boolean {
  * Refuses to wait for more copies than a session has. `copiesMax`: how many members own it besides the primary. Undefined:
  * all do. Throws an InvalidOptionError.
  */
-export function checkCopies(copies: number | 'all' | undefined, copiesMax: number | undefined, path = ''): void {
+export function checkCopies(copies: number | 'all' | undefined, copiesMax: number | undefined): void {
   if (copiesMax === undefined || typeof copies !== 'number' || copies <= copiesMax) return
-  throw new InvalidOptionError(`${path}copies`, `at most sessions.backupCopies (${copiesMax})`, copies)
+  throw new InvalidOptionError('copies', `at most sessions.backupCopies (${copiesMax})`, copies)
 }
 
 /** What receipts need to know about the backend. */

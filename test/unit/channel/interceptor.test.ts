@@ -296,7 +296,6 @@ test('advertisements that do not fit take turns', t => {
     Array.from({ length: 10 }, () => 4),
   )
   t.deepEqual(board.collect([{ name: 'big', advertise: () => new Uint8Array(65) }]), [])
-  t.is(board.oversized, 1)
 })
 
 test('values survive as structured clone keeps them, each encoding on its own', t => {
