@@ -83,7 +83,7 @@ function tappedStream(stream: Stream, tap: NetworkTap, dialled: boolean): Stream
 }
 
 function tappedHandlers(handlers: StreamHandlers, tap: NetworkTap, dialled: boolean): StreamHandlers {
-  const frames = tap.received && new FrameDecoder()
+  const frames = tap.received && new FrameDecoder(1_048_576)
   return {
     ...(handlers.borrows === true && { borrows: true }),
     opened: () => handlers.opened?.(),

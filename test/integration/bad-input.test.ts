@@ -14,6 +14,7 @@ import { type Cluster, createChannel, createCluster, ListenError } from '../../l
 import { encodeMessage } from '../../lib/replication/messages/message-codec.js'
 import { NO_WRITES } from '../../lib/replication/model/delta.js'
 import { SimRandom } from '../../lib/testing/sim-random.js'
+import { FRAME_BYTES_MAX, nextFrame } from '../helpers/frames.js'
 import { loopbackGroup, until } from '../helpers/loopback-cluster.js'
 import { testWith } from '../helpers/platform.js'
 import { testGroup } from './channel-helpers.js'
@@ -62,13 +63,13 @@ class RawPeer {
   readonly frames: (Frame | undefined)[] = []
   readonly closed: Promise<unknown>
   readonly #socket = new Socket()
-  readonly #decoder = new FrameDecoder()
+  readonly #decoder = new FrameDecoder(FRAME_BYTES_MAX)
 
   constructor(t: ExecutionContext, { channel }: Cluster) {
     this.#socket.on('error', () => {})
     this.#socket.on('data', (bytes: Buffer) => {
       this.#decoder.push(bytes)
-      for (let frame = this.#decoder.next(); frame !== undefined; frame = this.#decoder.next())
+      for (let frame = nextFrame(this.#decoder); frame !== undefined; frame = nextFrame(this.#decoder))
         this.frames.push(decodeFrame(frame))
     })
     this.closed = once(this.#socket, 'close')

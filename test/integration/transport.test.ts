@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { StreamEnd } from '../../lib/base/runtime/runtime.js'
+import type { Endpoint, StreamEnd } from '../../lib/base/runtime/runtime.js'
 import type { DialResult } from '../../lib/channel/membership/dial-book.js'
 import type { Member } from '../../lib/channel/membership/member.js'
 import type { DeliveryOutcome } from '../../lib/channel/topic.js'
@@ -40,28 +40,23 @@ class Node {
   outcome: (text: string) => DeliveryOutcome = () => 'applied'
   received = 0
 
-  constructor(name: string, sender: Partial<SenderOptions> = {}, helloTimeoutMs?: number) {
+  constructor(name: string, sender: Partial<SenderOptions> = {}) {
     const id = Buffer.from(runtime.random.bytes(16)).toString('hex')
     this.member = { id, name, host: '127.0.0.1', port: 1 }
     const greeting = { incarnation: 0, clusterTime: 1, clockSettled: true }
-    this.receiver = new ChannelReceiver(
-      runtime,
-      receiverOptions,
-      {
-        hello: () => ({ kind: 'welcome', protocol: 1, member: this.member, ...greeting, known: [] }),
-        repeated() {},
-        message: (_topic, payload) => {
-          this.received += 1
-          const text = Buffer.from(payload.subarray(0, 20)).toString()
-          if (this.messages.length < 1_000) this.messages.push(text)
-          return this.outcome(text)
-        },
-        control: frame => void this.control.push(frame),
-        ended: (_member, end) => void this.ended.push(end),
-        clusterTime: () => 42,
+    this.receiver = new ChannelReceiver(runtime, receiverOptions, {
+      hello: () => ({ kind: 'welcome', protocol: 1, member: this.member, ...greeting, known: [] }),
+      repeated() {},
+      message: (_topic, payload) => {
+        this.received += 1
+        const text = Buffer.from(payload.subarray(0, 20)).toString()
+        if (this.messages.length < 1_000) this.messages.push(text)
+        return this.outcome(text)
       },
-      helloTimeoutMs,
-    )
+      control: frame => void this.control.push(frame),
+      ended: (_member, end) => void this.ended.push(end),
+      clusterTime: () => 42,
+    })
     this.sender = new ChannelSender(
       runtime,
       { ...senderOptions, ...sender },
@@ -88,6 +83,10 @@ class Node {
       clusterTime: 1,
       clockSettled: true,
     }
+  }
+
+  get endpoint(): Endpoint {
+    return { host: this.member.host, port: this.member.port }
   }
 
   async start(): Promise<this> {
@@ -136,9 +135,7 @@ test('acknowledgements say applied, rejected and deferred for the right messages
 test('dial keeps the control connection for addMember; echo, control frames and probes work over it', async t => {
   const a = await new Node('a').start()
   const b = await new Node('b').start()
-  const result = await new Promise<DialResult>(resolve =>
-    a.sender.dial(b.receiver.endpoint as never, 'control', resolve),
-  )
+  const result = await new Promise<DialResult>(resolve => a.sender.dial(b.endpoint, 'control', resolve))
   t.is(result.kind, 'welcome')
   a.sender.addMember(b.member)
   t.is(await new Promise<number | undefined>(resolve => a.sender.echo(b.member.id, 2_000, resolve)), 42)
@@ -146,10 +143,10 @@ test('dial keeps the control connection for addMember; echo, control frames and 
   t.true(a.sender.sendControl(b.member.id, { kind: 'goodbye', member: a.member.id }))
   await until(() => b.control.length === 1)
   const probe = await new Promise<string>(resolve =>
-    a.sender.probe(b.receiver.endpoint as never, 2_000, (what, id) => resolve(`${what} ${id === b.member.id}`)),
+    a.sender.probe(b.endpoint, 2_000, (what, id) => resolve(`${what} ${id === b.member.id}`)),
   )
   t.is(probe, 'alive true')
-  const endpoint = b.receiver.endpoint as never
+  const endpoint = b.endpoint
   b.stop()
   await until(() => a.ended.length > 0)
   t.is(await new Promise<string>(resolve => a.sender.probe(endpoint, 2_000, resolve)), 'refused')
@@ -185,7 +182,7 @@ test('a reader that does not read: memory stays bounded, others are not delayed,
   const slow = await new Node('slow').start()
   // In front of the slow member stands a gate that takes bytes only when told.
   const gate = await runtime.network.listen({ host: '127.0.0.1', port: 0 }, stream => {
-    const inner = runtime.network.connect(slow.receiver.endpoint as never, 2_000, {
+    const inner = runtime.network.connect(slow.endpoint, 2_000, {
       data: chunk => void stream.write(chunk),
       closed: () => stream.destroy(),
     })
@@ -242,7 +239,7 @@ test('garbage, a message before the welcome and a second hello are counted and c
   const inputs = [Buffer.from('GET / HTTP/1.1\r\n\r\n'), message, Buffer.concat([hello, hello])]
   let closed = 0
   for (const input of inputs) {
-    const stream = runtime.network.connect(b.receiver.endpoint as never, 2_000, {
+    const stream = runtime.network.connect(b.endpoint, 2_000, {
       data() {},
       closed: () => void (closed += 1),
     })
@@ -258,9 +255,9 @@ test('garbage, a message before the welcome and a second hello are counted and c
 })
 
 test('a connection that sends nothing is closed', async t => {
-  const b = await new Node('b', {}, 50).start()
+  const b = await new Node('b').start()
   let closed = false
-  runtime.network.connect(b.receiver.endpoint as never, 2_000, { data() {}, closed: () => void (closed = true) })
+  runtime.network.connect(b.endpoint, 2_000, { data() {}, closed: () => void (closed = true) })
   await until(() => closed)
   t.is(b.receiver.stats().dropped, 1)
   t.is(b.receiver.stats().badFrames, 0)

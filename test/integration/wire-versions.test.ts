@@ -8,6 +8,7 @@ import { decodeFrame, encodeFrame } from '../../lib/channel/wire/codec.js'
 import { FrameDecoder, PREFIX_BYTES } from '../../lib/channel/wire/frame.js'
 import type { Frame } from '../../lib/channel/wire/messages.js'
 import { type Cluster, createCluster } from '../../lib/index.js'
+import { FRAME_BYTES_MAX, nextFrame } from '../helpers/frames.js'
 import { until } from '../helpers/loopback-cluster.js'
 import { networkWith, plainClock } from '../helpers/plain-runtime.js'
 
@@ -66,12 +67,12 @@ class Peer {
   }
 
   #hear(socket: Socket, heard: (frame: Frame) => void = () => {}): void {
-    const decoder = new FrameDecoder()
+    const decoder = new FrameDecoder(FRAME_BYTES_MAX)
     this.#t.teardown(() => socket.destroy())
     socket.on('error', () => {})
     socket.on('data', (bytes: Buffer) => {
       decoder.push(bytes)
-      for (let body = decoder.next(); body !== undefined; body = decoder.next()) {
+      for (let body = nextFrame(decoder); body !== undefined; body = nextFrame(decoder)) {
         const frame = decodeFrame(body)
         if (frame === undefined) continue
         this.heard.push(frame)

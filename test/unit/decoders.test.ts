@@ -21,6 +21,7 @@ import { PackedRecord } from '../../lib/replication/records/packed-record.js'
 import { SessionDelta } from '../../lib/sessions/session/session-delta.js'
 import { readNumber } from '../../lib/sessions/session/session-numbers.js'
 import { anyText } from '../helpers/any-text.js'
+import { nextFrame } from '../helpers/frames.js'
 import { TOMCAT_DECODERS } from './integrations/tomcat/decoders.js'
 import { IMAGE_DECODERS } from './replication/image/decoders.js'
 import { TABLE_DECODERS } from './state/table/decoders.js'
@@ -105,7 +106,7 @@ const DECODERS: readonly Decoder[] = [
       let taken = 0
       for (let at = 0; at < bytes.length; at += 7) {
         decoder.push(bytes.slice(at, at + 7))
-        for (let frame = decoder.next(); frame !== undefined; frame = decoder.next()) {
+        for (let frame = nextFrame(decoder); frame !== undefined; frame = nextFrame(decoder)) {
           taken += PREFIX_BYTES + frame.length
           decodeFrame(frame)
         }

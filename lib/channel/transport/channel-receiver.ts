@@ -46,7 +46,6 @@ interface ReceiverContext {
   readonly clock: Clock
   readonly handlers: ReceiverHandlers
   readonly maxFrameBytes: number
-  readonly helloTimeoutMs: number
   readonly stats: Omit<ReceiverStats, 'connections' | 'strangers'>
 }
 
@@ -63,16 +62,11 @@ export class ChannelReceiver {
     { clock, network }: { readonly clock: Clock; readonly network: Network },
     options: ReceiverOptions,
     handlers: ReceiverHandlers,
-    helloTimeoutMs: number = HELLO_TIMEOUT_MS,
   ) {
     this.#network = network
     this.#options = options
     const stats = { accepted: 0, refused: 0, messages: 0, messageBytes: 0, acks: 0, badFrames: 0, dropped: 0 }
-    this.#context = { clock, handlers, maxFrameBytes: options.maxFrameBytes, helloTimeoutMs, stats }
-  }
-
-  get endpoint(): Endpoint | undefined {
-    return this.#listener?.endpoint
+    this.#context = { clock, handlers, maxFrameBytes: options.maxFrameBytes, stats }
   }
 
   /**
@@ -174,7 +168,7 @@ class AcceptedConnection {
   purpose: ConnectionPurpose = 'probe'
 
   constructor(context: ReceiverContext, stream: Stream, owner: AcceptedHandlers) {
-    const { clock, handlers, stats, maxFrameBytes, helloTimeoutMs } = context
+    const { clock, handlers, stats, maxFrameBytes } = context
     this.#clock = clock
     this.#handlers = handlers
     this.#stats = stats
@@ -186,7 +180,7 @@ class AcceptedConnection {
       closed: end => this.#closed(end),
     })
     this.#connection.attach(stream)
-    this.#timer = new TimeLimit(clock, helloTimeoutMs * (handlers.health?.slowdown ?? 1), () => this.#drop())
+    this.#timer = new TimeLimit(clock, HELLO_TIMEOUT_MS * (handlers.health?.slowdown ?? 1), () => this.#drop())
   }
 
   get streamHandlers(): StreamHandlers {

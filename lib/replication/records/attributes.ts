@@ -98,10 +98,6 @@ export class Attributes implements Iterable<[string, HeldAttribute]> {
     }
   }
 
-  keys(): string[] {
-    return this.#cells.map(({ name }) => name)
-  }
-
   liveNames(): string[] {
     return this.#cells.filter(({ value }) => value !== undefined).map(({ name }) => name)
   }

@@ -263,7 +263,7 @@ test('the number of tombstones stays within tombstonesMax', t => {
   network.filter = () => false
   for (let i = 0; i < 50; i++) a.invalidate(a.create(new Map()).key)
   network.run(100)
-  t.true(a.tombstones.size <= 10)
+  t.true(a.copy.tombstones.size <= 10)
 })
 
 test('a member that does not hold the scope does not keep tombstones from being forgotten', t => {
@@ -274,10 +274,10 @@ test('a member that does not hold the scope does not keep tombstones from being 
   for (let i = 0; i < 5; i++) a.invalidate(a.create(new Map()).key)
   network.flush()
   network.run(1_000)
-  t.is(a.tombstones.size, 5, 'the new member may still announce that it holds the scope')
+  t.is(a.copy.tombstones.size, 5, 'the new member may still announce that it holds the scope')
   network.run(2_000)
-  t.is(a.tombstones.size, 0)
-  t.is(b.tombstones.size, 0)
+  t.is(a.copy.tombstones.size, 0)
+  t.is(b.copy.tombstones.size, 0)
 })
 
 test('refill sends the current state of records whose messages were dropped', t => {
@@ -312,7 +312,7 @@ test('a removed record that arrives during a state transfer, after its bucket wa
   const { dot } = a.invalidate(key)!
   const kept = a.create(new Map([['x', bytes('2')]])).key
   network.run(500)
-  t.is(a.tombstones.size, 0)
+  t.is(a.copy.tombstones.size, 0)
   a.memberAdded({ id: b.id, name: b.id, host: '', port: 0 })
   network.filter = message => message.kind !== 'reconcileRequest'
   for (let i = 0; i < 50 && !network.sent.some(message => message.kind === 'reconcileRequest'); i++) network.run(100)
@@ -442,7 +442,7 @@ test('a record that expired here and was removed elsewhere is not brought back b
   const used = network.sent.findLast(message => message.kind === 'delta')!
   a.invalidate(key)
   network.run(500)
-  t.is(a.tombstones.size, 0)
+  t.is(a.copy.tombstones.size, 0)
   expire(b, a.id, key, limit)
   t.is(b.stats().expiredKept, 1)
   together({ network, a, b })

@@ -5,6 +5,7 @@ import { decodeFrame, encodeFrame } from '../../../../lib/channel/wire/codec.js'
 import { FrameDecoder } from '../../../../lib/channel/wire/frame.js'
 import { type FrameChunk, frames } from '../../../../lib/channel/wire/frame-space.js'
 import type { Frame, Hello, Welcome } from '../../../../lib/channel/wire/messages.js'
+import { FRAME_BYTES_MAX, nextFrame } from '../../../helpers/frames.js'
 import { PlainClock } from '../../../helpers/plain-runtime.js'
 
 const member = { id: '11'.repeat(16), name: 'b', host: 'h', port: 1 }
@@ -79,7 +80,7 @@ class Remote implements Stream {
   readonly remote: Endpoint
   readonly handlers: StreamHandlers
   readonly bufferedBytes = 0
-  readonly decoder = new FrameDecoder()
+  readonly decoder = new FrameDecoder(FRAME_BYTES_MAX)
   readonly frames: Frame[] = []
   writes = 0
   room = true
@@ -93,7 +94,7 @@ class Remote implements Stream {
   write(bytes: Uint8Array): boolean {
     this.writes += 1
     this.decoder.push(bytes)
-    for (let body = this.decoder.next(); body !== undefined; body = this.decoder.next()) {
+    for (let body = nextFrame(this.decoder); body !== undefined; body = nextFrame(this.decoder)) {
       const frame = decodeFrame(body)
       if (frame !== undefined) this.frames.push(frame)
     }

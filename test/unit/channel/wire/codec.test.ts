@@ -8,6 +8,7 @@ import { decodeFrame, encodeFrame } from '../../../../lib/channel/wire/codec.js'
 import { decodeDatagram, encodeDatagram } from '../../../../lib/channel/wire/datagram.js'
 import { FrameDecoder, PREFIX_BYTES } from '../../../../lib/channel/wire/frame.js'
 import type { Frame, Heartbeat } from '../../../../lib/channel/wire/messages.js'
+import { FRAME_BYTES_MAX, nextFrame } from '../../../helpers/frames.js'
 
 const root = new URL('../../../../../', import.meta.url)
 const { root: described } = protobuf.parse(readFileSync(new URL('lib/channel/wire/tribeline.proto', root), 'utf8'))
@@ -212,10 +213,10 @@ test('the frame decoder returns the same frames however the stream is divided', 
       fc.boolean(),
       (list, cuts, late) => {
         const stream = Buffer.concat(list.flatMap(body => [lengthOf(body.length), body]))
-        const decoder = new FrameDecoder()
+        const decoder = new FrameDecoder(FRAME_BYTES_MAX)
         const got: string[] = []
         const drain = (): void => {
-          for (let frame = decoder.next(); frame !== undefined; frame = decoder.next())
+          for (let frame = nextFrame(decoder); frame !== undefined; frame = nextFrame(decoder))
             got.push(Buffer.from(frame).toString('hex'))
         }
         for (let at = 0, n = 0; at < stream.length; n += 1) {
@@ -241,10 +242,10 @@ test('the frame decoder returns the same frames however the stream is divided', 
 test('the frame decoder refuses a length above its limit before the bytes arrive', t => {
   const decoder = new FrameDecoder(100)
   decoder.push(lengthOf(101))
-  t.throws(() => decoder.next(), { instanceOf: ProtocolError })
-  const empty = new FrameDecoder()
+  t.throws(() => nextFrame(decoder), { instanceOf: ProtocolError })
+  const empty = new FrameDecoder(FRAME_BYTES_MAX)
   empty.push(lengthOf(0))
-  t.throws(() => empty.next(), { instanceOf: ProtocolError })
+  t.throws(() => nextFrame(empty), { instanceOf: ProtocolError })
 })
 
 function lengthOf(length: number): Uint8Array {

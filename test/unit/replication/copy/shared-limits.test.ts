@@ -52,7 +52,7 @@ test('the replica with the most removals forgets them first', t => {
   const end = (replica: Replica): void => void replica.invalidate(replica.create(new Map()).key)
   for (let n = 0; n < 12; n++) end(large!)
   for (let n = 0; n < 3; n++) end(small!)
-  t.deepEqual([large!.tombstones.size, small!.tombstones.size], [7, 3])
+  t.deepEqual([large!.copy.tombstones.size, small!.copy.tombstones.size], [7, 3])
 })
 
 test('a replica finds its own recent deltas, and not those of one that had its name before', t => {

@@ -87,7 +87,7 @@ test('any record is packed as protobufjs would write it, and its summary is corr
       equal(t, packRecord(recordOf(packed.snapshot())), bytes)
       t.is(packed.snapshot().ageMs, 7)
       t.is(packed.key, from.key)
-      for (const name of record.attributes.keys())
+      for (const { name } of record.attributes.cells)
         equal(t, packedValue(bytes, 0, bytes.length, name), plain(record.value(name)))
       t.is(packedValue(bytes, 0, bytes.length, 'nothing of that name'), undefined)
       const { summary } = packed

@@ -31,6 +31,11 @@ function record(seq: number, value: Uint8Array): ReplicaRecord {
   return result
 }
 
+function blockOf(arena: RecordArena, slot: number): Buffer {
+  const start = arena.start(slot)
+  return arena.memory(slot).subarray(start, start + arena.length(slot))
+}
+
 test('a record is equal after packing and unpacking', t => {
   const table = new RecordTable(1)
   const all = [1, 2, 3, 4].map(seq => record(seq, Buffer.alloc(seq * 10, seq)))
@@ -160,7 +165,7 @@ test('an arena keeps every block while others are added and deleted, and release
   for (let i = 0; i < 20_000; i++) {
     if (blocks.size > 0 && random(10) < 4) {
       const slot = [...blocks.keys()][random(Math.min(blocks.size, 50))]!
-      if (!arena.get(slot).equals(blocks.get(slot)!)) t.fail(`block ${slot} at step ${i}`)
+      if (!blockOf(arena, slot).equals(blocks.get(slot)!)) t.fail(`block ${slot} at step ${i}`)
       arena.delete(slot)
       blocks.delete(slot)
     } else {
@@ -168,7 +173,7 @@ test('an arena keeps every block while others are added and deleted, and release
       blocks.set(put(arena, block), block)
     }
   }
-  for (const [slot, block] of blocks) t.true(arena.get(slot).equals(block))
+  for (const [slot, block] of blocks) t.true(blockOf(arena, slot).equals(block))
   t.true(arena.heldBytes <= 2 * arena.liveBytes + 6 * 1_048_576)
   for (const slot of blocks.keys()) arena.delete(slot)
   t.is(arena.liveBytes, 0)
@@ -180,9 +185,9 @@ test('a block larger than a slab gets its own slab', t => {
   const large = Buffer.alloc(3_000_000, 5)
   const slot = put(arena, large)
   const other = put(arena, Buffer.from('small'))
-  t.is(Buffer.compare(arena.get(slot), large), 0)
+  t.is(Buffer.compare(blockOf(arena, slot), large), 0)
   arena.delete(slot)
-  t.is(arena.get(other).toString(), 'small')
+  t.is(blockOf(arena, other).toString(), 'small')
   t.true(arena.heldBytes < 3_000_000)
 })
 
@@ -198,7 +203,8 @@ test('the garbage collector counts the memory that replaces dropped slabs, but n
   t.true(shared(second) <= 1)
   const more = fill()
   t.true(shared(more) >= 7)
-  for (const [n, slot] of [...second, ...more].entries()) t.true(arena.get(slot).equals(Buffer.alloc(1_000_000, n % 8)))
+  for (const [n, slot] of [...second, ...more].entries())
+    t.true(blockOf(arena, slot).equals(Buffer.alloc(1_000_000, n % 8)))
 })
 
 test('a sharded map behaves like a map', async t => {
@@ -240,6 +246,6 @@ test('a value that is sent without a copy is not overwritten by the next write',
 
 function put(arena: RecordArena, block: Uint8Array): number {
   const slot = arena.allocate(block.length)
-  arena.get(slot).set(block)
+  blockOf(arena, slot).set(block)
   return slot
 }

@@ -83,7 +83,7 @@ test('above the limit for memory, the sessions leave first that were not used fo
   kept.pass(5_000)
   const resting = keys.filter(key => kept.isPassivated(key))
   t.deepEqual(resting, keys.slice(0, resting.length))
-  t.true(kept.lone.replica.kept.records.memoryBytes <= 60_000)
+  t.true(kept.lone.replica.kept.memory.valueBytes <= 60_000)
   t.true(resting.length < 8)
 })
 
@@ -93,7 +93,7 @@ test('the limit for memory also holds while many sessions are created', t => {
   for (let second = 0; second < 30; second++) {
     for (let i = 0; i < 400; i++) kept.create(1_000)
     kept.pass(1_000)
-    most = Math.max(most, kept.lone.replica.kept.records.memoryBytes)
+    most = Math.max(most, kept.lone.replica.kept.memory.valueBytes)
   }
   t.true(most < 4_000_000, `${most} bytes of 12,000 sessions are in memory`)
 })

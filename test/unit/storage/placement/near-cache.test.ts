@@ -58,7 +58,7 @@ test('a member without a copy can work with any number of records, one after the
     t.true(guests.replica(PARTITION).has(key))
     guests.replica(partitionOfKey(key)).invalidate(key)
   }
-  t.true(guests.replica(PARTITION).tombstones.size <= 100)
+  t.true(guests.replica(PARTITION).copy.tombstones.size <= 100)
   // After 12,288 gaps there would be no room for another record.
   const known = guests.replica(PARTITION).digest()
   t.is(known.find(({ origin }) => origin === HOLDER)?.ranges.length ?? 0, 0)
