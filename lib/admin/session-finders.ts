@@ -2,6 +2,7 @@ import { SessionUnavailableError } from '../base/errors.js'
 import type { Clock } from '../base/runtime/runtime.js'
 import { endOfTurn } from '../base/runtime/time-limit.js'
 import { decodeText } from '../channel/wire/text.js'
+import { attributeBytes } from '../replication/records/limits.js'
 import type { CompositeStore } from '../sessions/contract/composite-store.js'
 import type { SessionIndex } from '../sessions/contract/session-index.js'
 import { PUBLIC_ID } from '../sessions/session/session.js'
@@ -94,7 +95,7 @@ export function localFinder({ sessions, users }: Host, store: CompositeStore, cl
     }
     return matching(best, '', limit)
   }
-  const bySize: RankOf = key => -(store.bytesOf(key) ?? bytesOf(store.attributes(key)))
+  const bySize: RankOf = key => -(store.bytesOf(key) ?? attributeBytes(store.attributes(key)))
   // Sessions grow older during the search.
   const byAccess: RankOf = (key, searchMs) => (store.idleMs(key) ?? Number.POSITIVE_INFINITY) - searchMs
   let last: Promise<unknown> = Promise.resolve()
@@ -112,13 +113,6 @@ export function localFinder({ sessions, users }: Host, store: CompositeStore, cl
     last = matches.catch(() => {})
     return await matches
   }
-}
-
-/** The size of the attributes of a record. */
-export function bytesOf(attributes: ReadonlyMap<string, Uint8Array> | undefined): number {
-  let bytes = 0
-  for (const [name, value] of attributes ?? []) bytes += name.length + value.length
-  return bytes
 }
 
 /** The session id of a record. */

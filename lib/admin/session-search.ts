@@ -5,6 +5,7 @@ import { LRUCache } from 'lru-cache'
 import { upTo } from '../base/collections/up-to.js'
 import type { Clock } from '../base/runtime/runtime.js'
 import { TimeLimit } from '../base/runtime/time-limit.js'
+import { attributeBytes } from '../replication/records/limits.js'
 import type { CompositeStore } from '../sessions/contract/composite-store.js'
 import type { SessionBackend } from '../sessions/contract/session-backend.js'
 import type { Topology } from '../sessions/contract/topology.js'
@@ -13,7 +14,7 @@ import type { AdminCluster } from './admin-host.js'
 import { limitOf } from './request-rules.js'
 import type { FoundSession, SessionPage, SessionQuery } from './requests.js'
 import type { AdminGrid } from './session-finders.js'
-import { bytesOf, idOf, indexFinder, type LocalFinder, localFinder, type Matches } from './session-finders.js'
+import { idOf, indexFinder, type LocalFinder, localFinder, type Matches } from './session-finders.js'
 
 /** A database must respond in this time, so that the member can still respond to its caller. */
 const DATABASE_MS = 2_600
@@ -146,7 +147,7 @@ export class SessionSearch {
   #hitsOf(session: Session | undefined): Hit[] {
     if (session === undefined) return []
     const stored = this.#store.attributes(session.key ?? '')
-    return [{ session, idleMs: session.idleMs, bytes: bytesOf(stored), stored }]
+    return [{ session, idleMs: session.idleMs, bytes: attributeBytes(stored), stored }]
   }
 
   #view(id: string): Session | undefined {

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '../base/errors.js'
-import { accepted, checkNames, isBlock, type RulesOf, resolve, wholeNumber } from '../base/options.js'
+import { accepted, checkNames, type RulesOf, resolve, wholeNumber } from '../base/options.js'
 import type { OutboxOptions } from '../replication/outbox.js'
 import type { SessionStorage } from '../replication/record-persistence.js'
 import type { SessionHome } from '../sessions/contract/session-backend.js'
@@ -87,19 +87,7 @@ export const SESSIONS_NAMES: readonly string[] = [
 ]
 
 /** Checks the options `sessions`. `hostName`: the default of `location`. Throws an InvalidOptionError. */
-export function resolveSessionsOptions(given: SessionsOptions | undefined, hostName: string): ResolvedSessionsOptions {
-  if (given === undefined || !isBlock(given)) {
-    const placement = resolvePlacement({}, 0, hostName)
-    const sessions = resolveDeltaManagerOptions(given)
-    return {
-      sessions,
-      placement,
-      limit: resolveLimitOptions({}),
-      collecting: undefined,
-      home: undefined,
-      storage: undefined,
-    }
-  }
+export function resolveSessionsOptions(given: SessionsOptions, hostName: string): ResolvedSessionsOptions {
   checkNames(given, SESSIONS_NAMES, 'sessions.')
   const home = homeOf(given)
   const storage = storageOf(given)

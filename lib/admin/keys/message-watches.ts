@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer'
 import { globOf } from '../../base/glob.js'
 import type { Clock, Timer } from '../../base/runtime/runtime.js'
 import { pollUntil } from '../../base/runtime/time-limit.js'
-import type { StreamLink, StreamListener } from '../../channel/pubsub/stream.js'
+import type { Stream, StreamListener } from '../../channel/pubsub/stream.js'
 import { decoded } from '../../state/named-keys.js'
 import { KEYS_MAX, type KeyQuestions } from './key-requests.js'
 import { bytesOf, sentValueOf, VALUE_BYTES_MAX } from './sent-value.js'
@@ -71,11 +71,11 @@ class Watch implements StreamListener {
  */
 export class MessageWatches {
   readonly #clock: Clock
-  readonly #streamOf: (name: string) => StreamLink | undefined
+  readonly #streamOf: (name: string) => Stream | undefined
   readonly #watches = new Map<number, Watch>()
   #lastId = 0
 
-  constructor(clock: Clock, streamOf: (name: string) => StreamLink | undefined) {
+  constructor(clock: Clock, streamOf: (name: string) => Stream | undefined) {
     this.#clock = clock
     this.#streamOf = streamOf
   }

@@ -90,11 +90,6 @@ export class MemberTable {
     return former !== undefined && hasEnded(former)
   }
 
-  /** See `GroupView.isVacant`. */
-  isVacant(id: MemberId): boolean {
-    return this.remembered.get(id)?.isVacant === true
-  }
-
   /** Whether no datagram of a live member came for `dropTime`: multicast is broken between us, or not in use. */
   datagramsMissing(id: MemberId, nowMs: number): boolean {
     const entry = this.#entries.get(id)

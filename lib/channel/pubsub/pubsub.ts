@@ -7,7 +7,7 @@ import { Warnings } from '../../base/warnings.js'
 import type { Member } from '../membership/member.js'
 import { decodeValue, encodeValue } from '../wire/value-codec.js'
 import { type Outlet, PUBLISHED_BYTES_MAX } from './outlet.js'
-import type { StreamLink, StreamListener } from './stream.js'
+import type { Stream, StreamListener } from './stream.js'
 
 /** Events of a {@link PubSub}. */
 export interface PubSubEvents {
@@ -47,7 +47,7 @@ export class PubSub<T = unknown> extends Emitter<PubSubEvents> {
   readonly #subjects = new Map<string, Set<Subscription<T>>>()
   readonly #counts = { published: 0, delivered: 0, gaps: 0 }
   #outlet: Outlet
-  #stream: StreamLink | undefined
+  #stream: Stream | undefined
   #detach: (() => void) | undefined
   #lastWait: Promise<void> = Promise.resolve()
   #isClosed = false
@@ -65,12 +65,12 @@ export class PubSub<T = unknown> extends Emitter<PubSubEvents> {
   }
 
   /** Valid after `attach`. @internal */
-  get link(): StreamLink {
-    return this.#stream as StreamLink
+  get link(): Stream {
+    return this.#stream as Stream
   }
 
   /** From now on it uses this stream. `closed` is called at `close`. @internal */
-  attach(stream: StreamLink, closed: () => void): void {
+  attach(stream: Stream, closed: () => void): void {
     const isLate = this.#outlet !== stream
     this.#outlet.moveTo?.(stream)
     const listener: StreamListener = {

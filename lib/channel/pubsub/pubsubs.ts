@@ -67,7 +67,7 @@ export class PubSubs {
     }).flat()
   }
 
-  /** See `StreamLink.flush`. */
+  /** See `Stream.flush`. */
   flush(timeoutMs: number): Promise<unknown> {
     return Promise.all(this.#streams().map(stream => stream.flush(timeoutMs)))
   }

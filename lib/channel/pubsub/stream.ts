@@ -43,28 +43,13 @@ export interface StreamListener {
   gap(from: Member): void
 }
 
-/** What a PubSub, and requests on top of it, need of a stream. */
-export interface StreamLink extends Outlet {
-  readonly clock: Clock
-  readonly local: Member
-  readonly listeners: Set<StreamListener>
-  /** Messages were lost before they reached this stream, so all subscribers get a gap. */
-  skip(): void
-  /** Called when the result of a function from `receivers` may have changed. */
-  onParted: (() => void) | undefined
-  /** Call right after a publish. The result says whether a member is still there, and has got that message or may get it. */
-  receivers(): (id: MemberId) => boolean
-  /** Waits a bounded time until all members have the messages so far, tells them which was the last, and closes. */
-  flush(timeoutMs?: number): Promise<void>
-  close(): void
-}
-
 /** How long a member that leaves waits until the others have its messages. */
 export const FLUSH_MS = 4_000
 
 /** The protocol of one pub/sub name: each publisher's messages arrive once and in order, or a gap is reported. Idle, it sends nothing. */
-export class Stream implements StreamLink {
-  onParted: StreamLink['onParted']
+export class Stream implements Outlet {
+  /** Called when the result of a function from `receivers` may have changed. */
+  onParted: (() => void) | undefined
   readonly listeners: Set<StreamListener> = new Set()
   readonly #deps: StreamDeps
   readonly #topic: Topic
@@ -138,6 +123,7 @@ export class Stream implements StreamLink {
     this.#planTurn()
   }
 
+  /** Messages were lost before they reached this stream, so all subscribers get a gap. */
   skip(): void {
     this.#sendBatch()
     this.#backlog.skip(this.clock.monotonic())
@@ -153,11 +139,13 @@ export class Stream implements StreamLink {
     return held(this.clock, room.promise)
   }
 
+  /** Call right after a publish. The result says whether a member is still there, and has got that message or may get it. */
   receivers(): (id: MemberId) => boolean {
     const batch = this.#backlog.end
     return id => this.#outgoing.get(id)?.isMeantFor(batch) === true
   }
 
+  /** Waits a bounded time until all members have the messages so far, tells them which was the last, and closes. */
   async flush(timeoutMs: number = FLUSH_MS): Promise<void> {
     this.#sendBatch()
     const target = this.#backlog.end

@@ -5,7 +5,7 @@ import { Warnings } from '../../base/warnings.js'
 import type { Channel } from '../../channel/channel.js'
 import type { RecordKey } from '../../replication/model/record-key.js'
 import type { AttributeWrites, RecordChange } from '../../replication/model/record-store.js'
-import { RECORD_BYTES_MAX } from '../../replication/records/limits.js'
+import { attributeBytes, RECORD_BYTES_MAX } from '../../replication/records/limits.js'
 import { withImage } from '../../sessions/contract/change-listeners.js'
 import type { SessionBackend } from '../../sessions/contract/session-backend.js'
 import { scopesIn } from '../../sessions/session/attribute-scope.js'
@@ -111,7 +111,7 @@ export class SessionLimit implements SessionRoom {
       this.#warn(full)
       throw new SessionUnavailableError('There is no room for a new session', 'full')
     }
-    const bytes = Math.min(bytesOf(writes), RECORD_BYTES_MAX)
+    const bytes = Math.min(attributeBytes(writes), RECORD_BYTES_MAX)
     const relieved = crowded.includes(name) ? this.#evict(bytes) : []
     this.#notices.requestRoom(
       crowded.filter(owner => !relieved.includes(owner)),
@@ -179,7 +179,7 @@ export class SessionLimit implements SessionRoom {
       const session = this.#anonymous?.oldest()
       if (session?.key === undefined) break
       owners = topology.owners(session.id)
-      missing = limit === 'sessions' ? 0 : missing - bytesOf(store.attributes(session.key) ?? new Map())
+      missing = limit === 'sessions' ? 0 : missing - attributeBytes(store.attributes(session.key))
       store.invalidate(session.key, {}, invalidationWrites('expired'))
     }
     return owners
@@ -265,10 +265,4 @@ export class SessionLimit implements SessionRoom {
   get #result(): string {
     return this.#anonymous === undefined ? 'get status 503' : 'replace anonymous ones, or get status 503'
   }
-}
-
-function bytesOf(attributes: AttributeWrites): number {
-  let bytes = 0
-  for (const [name, value] of attributes) bytes += name.length + (value?.length ?? 0)
-  return bytes
 }

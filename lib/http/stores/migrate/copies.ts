@@ -1,4 +1,5 @@
 import { types } from 'node:util'
+import { isBlock } from '../../../base/options.js'
 import { decodeText, encodeText } from '../../../channel/wire/text.js'
 import { encodeValue } from '../../../channel/wire/value-codec.js'
 import { RESERVED_PREFIX } from '../../../sessions/session/attribute-scope.js'
@@ -62,7 +63,7 @@ export function convertedClassIn({ cookie, ...attributes }: OldData): string | u
   let found: string | undefined
   JSON.stringify(attributes, function (this: OldData, name, json) {
     const value = this[name]
-    if (isRecord(value) && value !== json && !types.isDate(value) && !ArrayBuffer.isView(value))
+    if (isBlock(value) && value !== json && !types.isDate(value) && !ArrayBuffer.isView(value))
       found = value.constructor?.name
     return typeof json === 'bigint' ? undefined : json
   })
@@ -97,11 +98,7 @@ function matchCookie(view: Session, old: CookieData, clock: WallClock, timeouts:
 /** With sorted keys, because a column of the type `jsonb` changes their order. */
 function jsonOf(value: unknown): string | undefined {
   const text: string | undefined = JSON.stringify(value)
-  return text && JSON.stringify(JSON.parse(text, (_name, one) => (isRecord(one) ? sorted(one) : one)))
-}
-
-function isRecord(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
+  return text && JSON.stringify(JSON.parse(text, (_name, one) => (isBlock(one) ? sorted(one) : one)))
 }
 
 function sorted(record: object): object {
