@@ -32,11 +32,6 @@ export function mergedSessions(pages: readonly MemberAnswer<'sessions'>[]): Merg
   return [...merged.values()].sort((a, b) => a.idleMs - b.idleMs)
 }
 
-/** The largest first. */
-export function largestOf(sessions: readonly MergedSession[]): MergedSession[] {
-  return sessions.toSorted((a, b) => (b.bytes ?? 0) - (a.bytes ?? 0))
-}
-
 /** Each event once, the newest first. */
 export function mergedEvents(responses: readonly MemberAnswer<'events'>[]): ClusterEvent[] {
   const seen = responses

@@ -34,7 +34,11 @@ const RULES: { readonly [Name in keyof Required<SessionCookieOptions>]: OptionRu
   httpOnly: flag(true),
   sameSite: oneOf('lax', 'lax', 'strict', 'none'),
   secure: custom<unknown>(undefined, "true, false or 'auto'", value => typeof value === 'boolean' || value === 'auto'),
-  maxAge: custom<unknown>(undefined, 'a positive number of milliseconds', isDuration),
+  maxAge: custom<unknown>(
+    undefined,
+    'a positive number of milliseconds',
+    value => typeof value === 'number' && value > 0,
+  ),
   domain: custom<unknown>(undefined, 'a host name, without a port', isDomain),
   partitioned: flag(false),
 }
@@ -219,10 +223,6 @@ function isPath(value: unknown): boolean {
 
 function isLibrarySite(value: unknown): boolean {
   return typeof value === 'string' ? value === 'auto' || /^(lax|strict|none)$/i.test(value) : typeof value === 'boolean'
-}
-
-function isDuration(value: unknown): boolean {
-  return typeof value === 'number' && value > 0
 }
 
 function isDomain(value: unknown): boolean {

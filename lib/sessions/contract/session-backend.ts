@@ -131,7 +131,6 @@ export interface BackendContext {
   /** The cluster's options `sessions`. */
   readonly sessions: {
     readonly copies: number | 'all'
-    readonly onShortfall: 'report' | 'throw'
     readonly maxInactiveInterval: number
     readonly maxLifetime: number
   }
