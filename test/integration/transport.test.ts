@@ -39,6 +39,8 @@ class Node {
   readonly refills: { keys: number; lost: boolean }[] = []
   outcome: (text: string) => DeliveryOutcome = () => 'applied'
   received = 0
+  /** Known after `start`. */
+  endpoint: Endpoint = { host: '', port: 0 }
 
   constructor(name: string, sender: Partial<SenderOptions> = {}) {
     const id = Buffer.from(runtime.random.bytes(16)).toString('hex')
@@ -85,13 +87,9 @@ class Node {
     }
   }
 
-  get endpoint(): Endpoint {
-    return { host: this.member.host, port: this.member.port }
-  }
-
   async start(): Promise<this> {
-    const { port } = await this.receiver.start()
-    this.member = { ...this.member, port }
+    this.endpoint = await this.receiver.start()
+    this.member = { ...this.member, port: this.endpoint.port }
     return this
   }
 
