@@ -1,8 +1,6 @@
 // A reload starts the new process beside the old one, so the member moves to the next free port. The list keeps the first one.
 import test, { type ExecutionContext } from 'ava'
-import sinon from 'sinon'
 import type { Network, Runtime, StreamHandlers } from '../../lib/base/runtime/runtime.js'
-import { Introductions } from '../../lib/channel/introductions.js'
 import { type Cluster, type ClusterOptions, createCluster } from '../../lib/index.js'
 import { SimCluster } from '../../lib/testing/sim-cluster.js'
 import { createSimRuntime } from '../../lib/testing/sim-runtime.js'
@@ -211,22 +209,6 @@ for (const [what, theirs, ours] of NEIGHBORS) {
     t.deepEqual(warnings, [])
   })
 }
-
-test.serial('a member that does not confirm a guess stays apart', async t => {
-  const { sim, start, ready } = site(t, {})
-  const neighbor = await ready('two', { ...listing(), receiver: { port: 4_001 } })
-  // An earlier release does not know the field, and welcomes every member that has its keys.
-  const { greeted } = Introductions.prototype
-  const stub = sinon.stub(Introductions.prototype, 'greeted').callsFake(function (this: Introductions, hello) {
-    const { listedPort: _, ...known } = hello
-    return greeted.call(this, known)
-  })
-  t.teardown(() => stub.restore())
-  const member = await start('cli', listing(ONE, TWO))
-  await sim.run(60_000)
-  t.true(stub.returnValues.some(({ kind }) => kind === 'welcome'))
-  t.deepEqual([neighbor.members.length, member.members.length], [0, 0])
-})
 
 test.serial('the commands report nothing about another group on a next port', async t => {
   const { sim, warnings, ready, moved } = site(t, listing(TWO))

@@ -7,9 +7,6 @@ import { type DialContext, OutgoingConnection } from './outgoing-connection.js'
 /** One byte short of the header of a TLS record, so a member that encrypts waits. To any other it is the length of too large a frame. */
 const PARTIAL_TLS_HEADER = Uint8Array.of(0x16, 3, 1, 0)
 
-/** A member that ignores the guess may belong to a separate deployment with the same keys. */
-const UNCONFIRMED: DialResult = { kind: 'refused', reason: 'group', detail: 'another group' }
-
 /** Shakes hands at addresses that nobody has listed. They may belong to another group, so neither end reports a failure. */
 export class Guesses {
   readonly #context: DialContext
@@ -66,7 +63,7 @@ export class Guesses {
     const connection = new OutgoingConnection(context, endpoint, 'probe', context.dialTimeoutMs, result => {
       if (!this.#open.delete(connection)) return
       if (result.kind === 'welcome') connection.end()
-      settled(result.kind === 'welcome' && result.welcome.confirmsGuess !== true ? UNCONFIRMED : result)
+      settled(result)
     })
     this.#open.add(connection)
   }

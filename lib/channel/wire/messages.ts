@@ -52,7 +52,7 @@ export interface Welcome {
   readonly clockSettled: boolean
   /** All members that the sender knows. `absent` ones are taken for dead. */
   readonly known: readonly { readonly member: Member; readonly absent: boolean }[]
-  /** The sender belongs to those who list `Hello.listedPort`. */
+  /** The sender belongs to those who list `Hello.listedPort`. Release 0.10.0 demands it. */
   readonly confirmsGuess?: boolean
 }
 
