@@ -15,34 +15,21 @@ import { bodyBytesMax, bodyPackets, CPONG, endPacket, getBodyPacket, headersPack
 const SLICE_BYTES = 65_536
 
 /** Counters for all connections of a server. */
-export interface AjpCounters {
+export class AjpCounters {
   /** Forwarded requests, including refused ones. */
-  requests: number
+  requests = 0
   /** Requests with a missing or wrong secret. */
-  wrongSecrets: number
+  wrongSecrets = 0
   /** Requests that HTTP cannot express. They got status 400 or 501. */
-  refusedRequests: number
+  refusedRequests = 0
   /** Connections that were closed because of bytes that AJP does not allow. */
-  protocolErrors: number
+  protocolErrors = 0
   /** Responses whose headers did not fit into a packet. The client got status 500. */
-  oversizedHeaders: number
+  oversizedHeaders = 0
   /** Requests without a complete response, because the client or the handler gave up. */
-  aborted: number
+  aborted = 0
   /** Connections that were closed after `idleTimeoutMs`. */
-  idle: number
-}
-
-/** All counters at 0. */
-export function noCounts(): AjpCounters {
-  return {
-    requests: 0,
-    wrongSecrets: 0,
-    refusedRequests: 0,
-    protocolErrors: 0,
-    oversizedHeaders: 0,
-    aborted: 0,
-    idle: 0,
-  }
+  idle = 0
 }
 
 /** What the connections of a server share. */

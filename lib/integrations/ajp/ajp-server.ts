@@ -6,7 +6,7 @@ import { checkNames, custom, portNumber, type RulesOf, resolve, text, wholeNumbe
 import { createNodeRuntime } from '../../base/runtime/node-runtime.js'
 import type { Endpoint, Listener, Runtime, Stream, StreamHandlers, Timer } from '../../base/runtime/runtime.js'
 import { refuseUnexpanded } from '../../channel/security/secrets.js'
-import { AjpConnection, type AjpContext, type AjpCounters, noCounts } from './ajp-connection.js'
+import { AjpConnection, type AjpContext, AjpCounters } from './ajp-connection.js'
 
 /** How many times within `idleTimeoutMs` the connections are checked. */
 const POLLS = 4
@@ -224,7 +224,7 @@ export async function createAjpServer(
       server: serverOf(target),
       packetSize,
       allowedRequestAttributes: wholeName(allowedRequestAttributes),
-      counters: noCounts(),
+      counters: new AjpCounters(),
       clock: runtime.clock,
       admits: secretCheck(secret),
     },

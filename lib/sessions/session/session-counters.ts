@@ -1,28 +1,33 @@
-import type { SessionStats } from './session-manager.js'
-
 /** The counters of a session manager. */
-export type SessionCounters = {
-  -readonly [Name in Exclude<keyof SessionStats, 'sessions' | 'local' | 'withheldCookies'>]: number
-}
-
-/** All counters at 0. */
-export function noCounts(): SessionCounters {
-  return {
-    created: 0,
-    invalidated: 0,
-    expired: 0,
-    replaced: 0,
-    committed: 0,
-    unchanged: 0,
-    discarded: 0,
-    overtaken: 0,
-    merged: 0,
-    shortfalls: 0,
-    listenerErrors: 0,
-    undecodable: 0,
-    largeAttributes: 0,
-    localDropped: 0,
-  }
+export class SessionCounters {
+  /** Sessions that appeared on this member, including those of other members. */
+  created = 0
+  /** Sessions that ended by `invalidate`, on any member. */
+  invalidated = 0
+  /** Sessions that ended because they were unused or reached their `maxLifetime`. */
+  expired = 0
+  /** Sessions that ended because another one with the same id was kept. */
+  replaced = 0
+  /** Changes that this member sent: commits, new sessions, new ids and invalidations. */
+  committed = 0
+  /** Commits without a change. They wrote nothing. */
+  unchanged = 0
+  /** Commits that were dropped; see the event `discarded`. */
+  discarded = 0
+  /** Commits that failed with a SessionOvertakenError. */
+  overtaken = 0
+  /** Attributes for which a merge function was called. */
+  merged = 0
+  /** Writes that too few members acknowledged in time. */
+  shortfalls = 0
+  /** Errors thrown by listeners of this manager. */
+  listenerErrors = 0
+  /** Attribute values that could not be decoded. */
+  undecodable = 0
+  /** Attribute names with a value larger than `warnAttributeBytes`. */
+  largeAttributes = 0
+  /** Sessions that lost the values kept on this member only, because more than 100,000 sessions had such values. */
+  localDropped = 0
 }
 
 /** The requests that did not get a current session, in all middleware and stores of one member. */

@@ -5,7 +5,7 @@ import * as fc from 'fast-check'
 import { ProtocolError } from '../../../../lib/base/errors.js'
 import { createNodeRuntime } from '../../../../lib/base/runtime/node-runtime.js'
 import type { Stream } from '../../../../lib/base/runtime/runtime.js'
-import { AjpConnection, type AjpContext, noCounts } from '../../../../lib/integrations/ajp/ajp-connection.js'
+import { AjpConnection, type AjpContext, AjpCounters } from '../../../../lib/integrations/ajp/ajp-connection.js'
 import { decodeForwardRequest } from '../../../../lib/integrations/ajp/forward-request.js'
 import { attribute, bodyPacket, forwardRequest, packet } from '../../../helpers/ajp-client.js'
 
@@ -181,7 +181,7 @@ function contextOf(server: AjpContext['server']): AjpContext {
     server,
     packetSize: 8_192,
     allowedRequestAttributes: undefined,
-    counters: noCounts(),
+    counters: new AjpCounters(),
     clock: createNodeRuntime().clock,
     admits: () => true,
     closed: () => {},

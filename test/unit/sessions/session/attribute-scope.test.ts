@@ -2,7 +2,7 @@ import test from 'ava'
 import * as fc from 'fast-check'
 import { AttributeScope, isAttribute } from '../../../../lib/sessions/session/attribute-scope.js'
 import type { DeltaManager } from '../../../../lib/sessions/session/delta-manager.js'
-import { noCounts } from '../../../../lib/sessions/session/session-counters.js'
+import { SessionCounters } from '../../../../lib/sessions/session/session-counters.js'
 import { oneManager, twoManagers } from '../../../helpers/session-managers.js'
 
 const shop = new AttributeScope({ application: 'shop', shared: ['user'] })
@@ -139,9 +139,9 @@ test('a deferred session is stored if it has only an attribute of one applicatio
 })
 
 test('counters begin at zero', t => {
-  t.true(Object.values(noCounts()).every(count => count === 0))
+  t.true(Object.values(new SessionCounters()).every(count => count === 0))
   t.deepEqual(
     Object.keys(oneManager().sessions.stats()).sort(),
-    ['sessions', 'local', 'withheldCookies', ...Object.keys(noCounts())].sort(),
+    ['sessions', 'local', 'withheldCookies', ...Object.keys(new SessionCounters())].sort(),
   )
 })
