@@ -204,3 +204,9 @@ export function warnOfLateWrite(store: string): void {
     `A write to ${store} is lost, because this member has left or closed it. ${remedy}`,
   )
 }
+
+/** The first few names, and the number of the others. */
+export function listed(names: readonly string[], namedMax = 5, separator = ', '): string {
+  const rest = names.length - namedMax
+  return names.slice(0, namedMax).join(separator) + (rest > 0 ? ` and ${rest} more` : '')
+}

@@ -1,11 +1,12 @@
 import { pm2Settings } from '../base/runtime/node-supervisor.js'
 import type { Clock, Runtime, Timer } from '../base/runtime/runtime.js'
+import { listed } from '../base/warnings.js'
 import type { Channel } from '../channel/channel.js'
 import type { StartupProblem } from '../http/service/readiness.js'
 import type { Readiness } from '../replication/repair/readiness.js'
 import type { ClusterLog } from './cluster-log.js'
 import type { SessionLayer } from './session-layer.js'
-import { listed, problemOf } from './startup-problems.js'
+import { problemOf } from './startup-problems.js'
 
 /** Below this, a handover of many sessions on a busy host may not finish. */
 const KILL_TIMEOUT_MIN_MS = 5_000

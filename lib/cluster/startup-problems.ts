@@ -1,8 +1,7 @@
 import { ADDRESS_REMEDY } from '../admin/report.js'
+import { listed } from '../base/warnings.js'
 import type { StartupProblem } from '../http/service/readiness.js'
 import type { Obstacle } from '../replication/repair/readiness-rules.js'
-
-const NAMED_MAX = 5
 
 const TEXTS: Record<Obstacle['reason'], readonly [cause: string, remedy: string]> = {
   rejected: [
@@ -40,10 +39,4 @@ const TEXTS: Record<Obstacle['reason'], readonly [cause: string, remedy: string]
 export function problemOf({ reason, peers }: Obstacle): StartupProblem {
   const [cause, remedy] = TEXTS[reason]
   return { reason, detail: peers.length === 0 ? cause : `${cause} (${listed(peers.toSorted())})`, remedy }
-}
-
-/** The first few names, and the number of the others. */
-export function listed(names: readonly string[]): string {
-  const rest = names.length - NAMED_MAX
-  return names.slice(0, NAMED_MAX).join(', ') + (rest > 0 ? ` and ${rest} more` : '')
 }

@@ -25,7 +25,7 @@ import { CompositeFreshness } from './composite-freshness.js'
 import { EmbeddedTopology } from './embedded-topology.js'
 import { MemberIndex } from './member-index.js'
 import { encodeNote, optionsOf } from './placement/notes.js'
-import { isOpeningOf, partitionOfOrigin } from './placement/opening-id.js'
+import { isOpeningOf, partitionOfKey } from './placement/opening-id.js'
 import type { PartitionCopy } from './placement/partition-copy.js'
 import { PartitionedStore } from './placement/partitioned-store.js'
 import type { PartitionsObserver } from './placement/partitions.js'
@@ -456,5 +456,5 @@ async function handOverPartitions(
 
 /** A client may also know of writes to its earlier sessions, in other partitions. */
 function writesTo(partition: number, seen: readonly Dot[]): Dot[] {
-  return seen.filter(({ origin }) => isOfPartition(origin) && partitionOfOrigin(origin) === partition)
+  return seen.filter(({ origin }) => isOfPartition(origin) && partitionOfKey(origin) === partition)
 }

@@ -1,7 +1,7 @@
 import { hashText } from '../base/collections/hash64.js'
 import type { MemberId } from '../channel/membership/member.js'
 import type { RecordKey } from '../replication/model/record-key.js'
-import { isPartitioned } from '../sessions/contract/partition-mark.js'
+import { isOfPartition } from '../sessions/contract/partition-mark.js'
 import type { BackendContext } from '../sessions/contract/session-backend.js'
 import type { Ownership, PlacementStats, Topology } from '../sessions/contract/topology.js'
 import type { PartitionedStore } from './placement/partitioned-store.js'
@@ -42,7 +42,7 @@ export class EmbeddedTopology implements Topology {
   storeOf(key: RecordKey | undefined): PartitionedStore | undefined {
     if (key === undefined || this.#partitioned === undefined) return this.#partitioned
     // The keys of members up to release 0.1 can look like keys of partitioned records.
-    return isPartitioned(key) && !this.#deps.replicated.scope.replica.has(key) ? this.#partitioned : undefined
+    return isOfPartition(key) && !this.#deps.replicated.scope.replica.has(key) ? this.#partitioned : undefined
   }
 
   owners(id: string): string[] {

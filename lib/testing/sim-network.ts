@@ -1,3 +1,4 @@
+import { Buffer } from 'node:buffer'
 import type {
   DatagramHandlers,
   DatagramOptions,
@@ -9,6 +10,7 @@ import type {
   StreamHandlers,
   StreamSecurity,
 } from '../base/runtime/runtime.js'
+import { isLoopback } from '../channel/membership/address-text.js'
 import { CALM_LINK, type LinkQuality, losesSegment, SimLink } from './sim-link.js'
 import type { SimHost, SimProcess } from './sim-process.js'
 import type { SimRandom } from './sim-random.js'
@@ -398,10 +400,6 @@ export class SimNetwork {
   }
 }
 
-function isLoopback(host: string): boolean {
-  return host.startsWith('127.') || host === 'localhost'
-}
-
 function isLocal(host: string, own: string): boolean {
   return host === own || isLoopback(host) || host === '0.0.0.0' || host === '::'
 }
@@ -432,10 +430,6 @@ function distrust(
     return { ofServer: 'may have no secret', ofClient: 'does not encrypt its connections' }
   }
   const [first] = client.keys
-  const isShared = server.keys.some(({ id, key }) => id === first?.id && equal(key, first.key))
+  const isShared = server.keys.some(({ id, key }) => id === first?.id && Buffer.compare(key, first.key) === 0)
   return isShared ? undefined : { ofServer: 'has another secret', ofClient: 'has another secret' }
-}
-
-function equal(one: Uint8Array, other: Uint8Array): boolean {
-  return one.length === other.length && one.every((byte, at) => byte === other[at])
 }

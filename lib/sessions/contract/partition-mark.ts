@@ -4,14 +4,9 @@ import type { RecordKey } from '../../replication/model/record-key.js'
 /** This bit is set in the last four digits of an origin that writes to a partition. The ids of members do not have it. */
 export const PARTITION_MARK = 0x8000
 
-/** Whether a write was made in a partition or an external store, and not in the scope that all members share. */
-export function isOfPartition(origin: MemberId): boolean {
-  return markOf(origin) >= PARTITION_MARK
-}
-
-/** The same for a record. */
-export function isPartitioned(key: RecordKey): boolean {
-  return markOf(key) >= PARTITION_MARK
+/** Whether a write or a record was made in a partition or an external store, and not in the scope that all members share. */
+export function isOfPartition(originOrKey: MemberId | RecordKey): boolean {
+  return markOf(originOrKey) >= PARTITION_MARK
 }
 
 /** The number in the last four digits of an origin, also within a key. One request asks many times, so it makes no strings. */

@@ -40,14 +40,9 @@ export function processOf(id: MemberId): string {
   return id.slice(TIME_DIGITS, TIME_DIGITS + PROCESS_DIGITS)
 }
 
-/** The partition in which something was written under this id. */
-export function partitionOfOrigin(origin: MemberId): number {
-  return markOf(origin) & ~PARTITION_MARK
-}
-
-/** The partition in which a record was created, and stays. */
-export function partitionOfKey(key: RecordKey): number {
-  return markOf(key) & ~PARTITION_MARK
+/** The partition in which a record was created and stays, or in which an origin writes. */
+export function partitionOfKey(keyOrOrigin: RecordKey | MemberId): number {
+  return markOf(keyOrOrigin) & ~PARTITION_MARK
 }
 
 /** The partition of a session id, or of any other string that decides where a record is stored. */

@@ -1,5 +1,5 @@
 import type { Clock, Endpoint, StreamEnd } from '../../../base/runtime/runtime.js'
-import { warn } from '../../../base/warnings.js'
+import { listed, warn } from '../../../base/warnings.js'
 import { addressText, isLoopback } from '../address-text.js'
 import type { DialResult } from '../dial-book.js'
 import type { Member } from '../member.js'
@@ -144,7 +144,7 @@ export class IsolationDetector {
         ([, { endpoint, sinceMs }]) => sinceMs <= dueMs && (!endpoint || isAwaited(endpoint, this.#met === 'own host')),
       )
       .map(([address, { answer }]) => `${address} ${answer}`)
-    return responses.length === 0 ? undefined : named(responses)
+    return responses.length === 0 ? undefined : listed(responses, NAMED_MAX, '; ')
   }
 
   #wait(): void {
@@ -185,15 +185,10 @@ function textOf({ local, group, asked, heard }: AloneReport): string {
     `The member ${local.name} has found no other of its group, ${JSON.stringify(group)}, and keeps looking`,
     `It is announced at ${addressText(local)}${isLoopback(local.host) ? ', which only this host reaches' : ''}`,
     responses.length > 0
-      ? `Of the addresses it asked, ${named(responses)}`
+      ? `Of the addresses it asked, ${listed(responses, NAMED_MAX, '; ')}`
       : 'It knows no other address to ask (membership.members, membership.dns)',
-    heard.length > 0 ? `It hears ${named(heard)}` : 'It hears no other group or version',
+    heard.length > 0 ? `It hears ${listed(heard, NAMED_MAX, '; ')}` : 'It hears no other group or version',
     ...(causes.size > 0 ? [`Check for ${[...causes].join('; ')}`] : []),
     'If the others use another address of this host, such as that of a VPN that comes up late, set receiver.address to it',
   ].join('. ')
-}
-
-function named(list: readonly string[]): string {
-  const rest = list.length - NAMED_MAX
-  return list.slice(0, NAMED_MAX).join('; ') + (rest > 0 ? `; and ${rest} more` : '')
 }

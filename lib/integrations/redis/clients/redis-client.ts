@@ -1,4 +1,5 @@
 import type { Buffer } from 'node:buffer'
+import type { Endpoint as Address } from '../../../base/runtime/runtime.js'
 
 /** A client of the package `redis` or `ioredis`, connected or not. The sessions get connections of their own, made from it. */
 export interface AnyRedisClient {
@@ -9,10 +10,7 @@ export interface AnyRedisClient {
 export type CommandPart = string | Buffer
 
 /** Where a server listens. */
-export interface ServerAddress {
-  readonly host: string
-  readonly port: number
-}
+export type ServerAddress = Address
 
 /**
  * One socket to one server. It never reconnects and never repeats a command, so `WAIT` counts the writes that were sent before. Like

@@ -1,6 +1,6 @@
 import test from 'ava'
 import * as fc from 'fast-check'
-import { idWithin, openingId, partitionOf, partitionOfOrigin } from '../../../../lib/storage/placement/opening-id.js'
+import { idWithin, openingId, partitionOf, partitionOfKey } from '../../../../lib/storage/placement/opening-id.js'
 
 const letters = [...'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_']
 const id = fc.array(fc.constantFrom(...letters), { minLength: 32, maxLength: 32 }).map(all => all.join(''))
@@ -21,6 +21,6 @@ test('an id of an opening names its partition, and later ones come later', t => 
   const process = '018bcfe56a9b95aabbccddeeff001122'
   const [first, second] = [openingId(process, 127, 1_800_000_000_000), openingId(process, 127, 1_800_000_000_001)]
   t.is(first.length, 32)
-  t.is(partitionOfOrigin(first), 127)
+  t.is(partitionOfKey(first), 127)
   t.true(first < second)
 })
