@@ -1,7 +1,8 @@
 import type { Clock } from '../base/runtime/runtime.js'
 import { Scheduler, type Ticker } from '../base/runtime/scheduler.js'
 import type { MemberId } from '../channel/membership/member.js'
-import type { RemoteCopy, RemoteMaps } from './remote-maps.js'
+import type { RemoteMaps } from './remote-maps.js'
+import type { Peer } from './sync/peers.js'
 import type { SharedTable } from './sync/shared-table.js'
 import type { TableStorage } from './sync/table-storage.js'
 
@@ -45,7 +46,7 @@ export class Followers {
   closing(table: SharedTable): void {
     const { name, outbox, peers, stored } = table
     outbox.flush()
-    const isNeeded = !peers.areAllKnown || this.#isNeeded(statesOf(table))
+    const isNeeded = !peers.areAllKnown || this.#isNeeded(peers.all())
     if (this.#isClosed || stored === undefined || !isNeeded || !this.#deps.storage.has(name)) return this.#end(table)
     table.close(true)
     this.#tables.set(name, this.#deps.open(name))
@@ -58,9 +59,10 @@ export class Followers {
   }
 
   #tick(): void {
+    const { localId } = this.#deps
     for (const table of this.#tables.values()) {
       // Of two followers on one host, the older one stays.
-      const others = statesOf(table).filter(([id, { use }]) => use !== 'none' || id < this.#deps.localId)
+      const others = table.peers.all().filter(({ member, state }) => state.use !== 'none' || member.id < localId)
       if (table.readiness.isReady && !this.#isNeeded(others) && table.stored?.flush() !== false) this.#end(table)
     }
     this.#begin()
@@ -69,23 +71,19 @@ export class Followers {
   #begin(): void {
     const { storage, remote, hasStarted, isOpen, open } = this.#deps
     if (this.#isClosed || !hasStarted() || storage.isHeldByPeer()) return
-    for (const [name, states] of remote.takeChanged())
-      if (!this.#tables.has(name) && !isOpen(name) && this.#isNeeded(states) && storage.has(name))
+    for (const [name, peers] of remote.takeChanged())
+      if (!this.#tables.has(name) && !isOpen(name) && this.#isNeeded(peers) && storage.has(name))
         this.#tables.set(name, open(name))
   }
 
   #end(table: SharedTable): void {
-    this.#deps.remote.reset(table.name, statesOf(table))
+    this.#deps.remote.reset(table.name, table.peers.all())
     this.#tables.delete(table.name)
     table.close()
   }
 
-  #isNeeded(states: readonly RemoteCopy[]): boolean {
+  #isNeeded(peers: readonly Peer[]): boolean {
     const id = this.#deps.storage.folderId()
-    return states.some(([, { use }]) => use !== 'none') && states.every(([, { folder }]) => folder !== id)
+    return peers.some(({ state }) => state.use !== 'none') && peers.every(({ state }) => state.folder !== id)
   }
-}
-
-function statesOf({ peers }: SharedTable): RemoteCopy[] {
-  return peers.all().map(({ member, state }) => [member.id, state])
 }

@@ -1,10 +1,8 @@
 import type { Channel } from '../channel/channel.js'
 import type { MemberId } from '../channel/membership/member.js'
 import { TABLE_TOPIC } from '../channel/transport/traffic.js'
-import { type CopyState, decodeTableMessage, hasHead } from './table/messages.js'
-
-/** What a member has said about its copy of a map. */
-export type RemoteCopy = readonly [MemberId, Pick<CopyState, 'use' | 'folder'>]
+import type { Peer } from './sync/peers.js'
+import { decodeTableMessage } from './table/messages.js'
 
 /**
  * Knows which members have the maps that are not open here. A copy greets each member only once, so make this before the channel
@@ -13,17 +11,16 @@ export type RemoteCopy = readonly [MemberId, Pick<CopyState, 'use' | 'folder'>]
 export class RemoteMaps {
   /** Called when a member has opened or closed such a map, or has gone. */
   onChange: () => void = () => {}
-  readonly #copies = new Map<string, Map<MemberId, RemoteCopy[1]>>()
+  readonly #copies = new Map<string, Map<MemberId, Peer>>()
   readonly #changed = new Set<string>()
 
   constructor(channel: Channel) {
-    channel.onUnknownTopic((topic, payload, { id }) => {
-      if (!topic.startsWith(`${TABLE_TOPIC}map:`) || !hasHead(payload)) return
+    channel.onUnknownTopic((topic, payload, member) => {
+      if (!topic.startsWith(`${TABLE_TOPIC}map:`)) return
       const [name, message] = [topic.slice(TABLE_TOPIC.length), decodeTableMessage(payload)]
-      if (message.kind === 'bye') this.#remove(name, id)
+      if (message.kind === 'bye') this.#remove(name, member.id)
       else if (message.kind === 'ask') {
-        const { use, folder } = message.state
-        this.#copies.getOrInsertComputed(name, () => new Map()).set(id, { use, folder })
+        this.#copies.getOrInsertComputed(name, () => new Map()).set(member.id, { member, state: message.state })
         this.#changed.add(name)
       }
       this.onChange()
@@ -34,14 +31,14 @@ export class RemoteMaps {
   }
 
   /** Call it when a map closes here, with what its peers have said meanwhile. */
-  reset(name: string, copies: readonly RemoteCopy[]): void {
+  reset(name: string, copies: readonly Peer[]): void {
     if (copies.length === 0) this.#copies.delete(name)
-    else this.#copies.set(name, new Map(copies.map(([id, { use, folder }]) => [id, { use, folder }])))
+    else this.#copies.set(name, new Map(copies.map(peer => [peer.member.id, peer])))
   }
 
   /** The maps whose copies have changed since the last call. */
-  takeChanged(): (readonly [string, readonly RemoteCopy[]])[] {
-    const changed = Array.from(this.#changed, name => [name, [...(this.#copies.get(name) ?? [])]] as const)
+  takeChanged(): (readonly [string, readonly Peer[]])[] {
+    const changed = Array.from(this.#changed, name => [name, [...(this.#copies.get(name)?.values() ?? [])]] as const)
     this.#changed.clear()
     return changed
   }

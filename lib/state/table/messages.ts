@@ -74,11 +74,6 @@ export function encodeTableMessage(message: TableMessage): Buffer {
   return bytes
 }
 
-/** Whether a payload is a whole message other than writes. */
-export function hasHead(payload: Uint8Array): boolean {
-  return payload[0] === WITH_HEAD
-}
-
 /** Rows are views of `payload`, and are validated when they are merged. @throws {ProtocolError} */
 export function decodeTableMessage(payload: Uint8Array): TableMessage {
   const bytes = Buffer.isBuffer(payload) ? payload : Buffer.from(payload.buffer, payload.byteOffset, payload.length)
