@@ -337,6 +337,17 @@ for (const upgrade of [upgradeSession, upgradeDropIn]) {
   })
 }
 
+for (const store of STORES.filter(({ title }) => !title.includes('fastify'))) {
+  test(`${store.title}: a request that bypasses routeCookie, like a WebSocket's handshake, cannot rename its cookie`, async t => {
+    const cluster = oneManager()
+    const [shop] = await Promise.all(['shop', 'office'].map(name => withName(store)(t, cluster, name)))
+    const value = await logIn(shop!, 'shop')
+    const opens = async (name: string): Promise<boolean> =>
+      isAnn(await serveStore(t, store, cluster, { name, route: false }), `${name}=${value}`)
+    t.deepEqual([await opens('shop'), await opens('office')], [true, false])
+  })
+}
+
 test('a store that two middlewares share keeps their sessions apart, and both work', async t => {
   const cluster = oneManager()
   const store = new TribelineStore({ cluster })

@@ -121,6 +121,7 @@ export class SessionGate<R> {
     const isShared = cluster.sessions.foreignCookie !== undefined
     const { name = 'tribeline.sid', seenCookie = 'tribeline_seen', saveUninitialized, cookie } = options
     const secrets = secretsOf(options.secret, cluster.cookieSecrets)
+    if (loader === 'store') cluster.sessions.cookieNames.add(name)
     this.#options = options
     this.sessions = new HttpSessions(cluster.sessions)
     this.route = new RouteBinding(cluster.name, name, options, isShared)
