@@ -62,7 +62,7 @@ export class Followers {
     const { localId } = this.#deps
     for (const table of this.#tables.values()) {
       // Of two followers on one host, the older one stays.
-      const others = table.peers.all().filter(({ member, state }) => state.use !== 'none' || member.id < localId)
+      const others = table.peers.all().filter(({ member, state }) => state.use !== 'follows' || member.id < localId)
       if (table.readiness.isReady && !this.#isNeeded(others) && table.stored?.flush() !== false) this.#end(table)
     }
     this.#begin()
@@ -71,9 +71,12 @@ export class Followers {
   #begin(): void {
     const { storage, remote, hasStarted, isOpen, open } = this.#deps
     if (this.#isClosed || !hasStarted() || storage.isHeldByPeer()) return
-    for (const [name, peers] of remote.takeChanged())
-      if (!this.#tables.has(name) && !isOpen(name) && this.#isNeeded(peers) && storage.has(name))
-        this.#tables.set(name, open(name))
+    for (const [name, peers] of remote.takeChanged()) {
+      if (this.#tables.has(name) || isOpen(name) || !storage.has(name)) continue
+      if (this.#isNeeded(peers)) this.#tables.set(name, open(name))
+      else if (!peers.some(wantsStorage) && peers.some(({ member, state }) => state.use === 'none' && !member.isClient))
+        storage.openedInMemory(name)
+    }
   }
 
   #end(table: SharedTable): void {
@@ -84,6 +87,10 @@ export class Followers {
 
   #isNeeded(peers: readonly Peer[]): boolean {
     const id = this.#deps.storage.folderId()
-    return peers.some(({ state }) => state.use !== 'none') && peers.every(({ state }) => state.folder !== id)
+    return peers.some(wantsStorage) && peers.every(({ state }) => state.folder !== id)
   }
+}
+
+function wantsStorage({ state: { use } }: Peer): boolean {
+  return use === 'all' || use === 'cache'
 }

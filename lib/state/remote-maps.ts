@@ -32,8 +32,8 @@ export class RemoteMaps {
 
   /** Call it when a map closes here, with what its peers have said meanwhile. */
   reset(name: string, copies: readonly Peer[]): void {
-    if (copies.length === 0) this.#copies.delete(name)
-    else this.#copies.set(name, new Map(copies.map(peer => [peer.member.id, peer])))
+    this.#copies.set(name, new Map(copies.map(peer => [peer.member.id, peer])))
+    this.#noteChange(name)
   }
 
   /** The maps whose copies have changed since the last call. */
@@ -44,9 +44,11 @@ export class RemoteMaps {
   }
 
   #remove(name: string, id: MemberId): void {
-    const copies = this.#copies.get(name)
-    if (copies?.delete(id) !== true) return
-    if (copies.size > 0) this.#changed.add(name)
+    if (this.#copies.get(name)?.delete(id) === true) this.#noteChange(name)
+  }
+
+  #noteChange(name: string): void {
+    if (this.#copies.get(name)?.size) this.#changed.add(name)
     else for (const all of [this.#copies, this.#changed]) all.delete(name)
   }
 }

@@ -13,7 +13,7 @@ import { VersionVector } from './version-vector.js'
 const WRITES = 1
 const WITH_HEAD = 2
 const HEAD_AT = 5
-const USES = ['all', 'cache', 'none'] as const
+const USES = ['all', 'cache', 'none', 'follows'] as const
 
 /** What a copy says about itself. */
 export interface CopyState {
@@ -27,8 +27,8 @@ export interface CopyState {
   readonly folder: string | undefined
   /** Whether that folder has no room for new values. */
   readonly isFull: boolean
-  /** What its application wants stored. A `cache` may evict. `none`: the copy has `persist: false`, or only follows the others. */
-  readonly use: 'all' | 'cache' | 'none'
+  /** What its application wants stored. A `cache` may evict, and `none` has `persist: false`. A copy that `follows` has no application. */
+  readonly use: (typeof USES)[number]
 }
 
 /** A message between copies, or an entry of a file. */
@@ -153,7 +153,7 @@ function stateOf([seen, isReady, isFresh, checksum, folder, isFull, use]: readon
     checksum: optional(checksum, whole),
     folder: optional(folder, text),
     isFull: isFull === true,
-    use: USES.find(one => one === use) ?? (folder === null ? 'none' : 'all'),
+    use: USES.find(one => one === use) ?? (folder === null ? 'follows' : 'all'),
   }
 }
 

@@ -99,7 +99,7 @@ for (const [incident, happen] of Object.entries(INCIDENTS)) {
 test('a host follows with one copy, and only while it has files, none of its processes uses the map, and a member does', async t => {
   const hosts = new Rooms(1)
   await hosts.started('a1')
-  await hosts.started('a2', 'a3', 'b1', 'c1')
+  await hosts.started('a2', 'a3', 'b1', 'c1', 'x1')
   await hosts.fill('a2', 'b1')
   const copies = async (): Promise<string[]> => hosts.sim.run(3_000).then(() => hosts.copiesBeside('b1'))
   const room = await hosts.open('b1')
@@ -110,8 +110,36 @@ test('a host follows with one copy, and only while it has files, none of its pro
   t.is((await copies()).length, 1)
   room.close()
   await hosts.sim.run(3_000)
-  const inMemory = await hosts.open('c1', { persist: false })
-  t.deepEqual([inMemory.size, hosts.copiesBeside('c1'), hosts.warnings], [0, [], []])
+  const inMemory = await hosts.open('x1', { persist: false })
+  t.deepEqual([inMemory.size, hosts.copiesBeside('x1'), hosts.warnings], [0, [], []])
+})
+
+test('files supply no keys after a server of another host has used the map with persist: false', async t => {
+  const hosts = new Rooms(1)
+  await hosts.started('a1', 'b1')
+  await hosts.fill('a1', 'b1')
+  ;(await hosts.open('a1', { persist: false })).close()
+  t.deepEqual(await hosts.keys('a1'), [])
+  t.regex(hosts.warnings.join(), /b1: It has map:room, but a process opens that with persist: false/)
+})
+
+test('short uses of a map do not make its follower write snapshots', async t => {
+  const hosts = new Rooms(1)
+  await hosts.started('a1', 'b1')
+  await hosts.fill('a1', 'b1')
+  const snapshots = (): string[] =>
+    hosts
+      .folder('b')
+      .volume.files('tribeline-tables/map=room')
+      .filter(file => file.endsWith('.snapshot'))
+  const before = snapshots()
+  for (const openMs of [0, 2_000, 0, 2_000]) {
+    const room = await hosts.open('a1')
+    await hosts.sim.run(openMs)
+    room.close()
+    await hosts.sim.run(3_000)
+  }
+  t.deepEqual(snapshots(), before)
 })
 
 test('an opening map waits for a large copy on another host, which the application opens or closes meanwhile', async t => {
@@ -165,7 +193,7 @@ for (const [persist, title] of [
         return super.create(launch)
       }
     })(1)
-    const [, b1] = (await hosts.started('a1', 'b1')) as [Cluster, Cluster]
+    const [, b1, x1] = (await hosts.started('a1', 'b1', 'x1')) as [Cluster, Cluster, Cluster]
     await hosts.fill('a1', 'b1')
     const store = new KeyvTribeline({ cluster: b1, name: 'room', persist })
     for (let n = 0; n < 100; n++) await hosts.done(store.set(`key ${n}`, 'x'.repeat(100_000)))
@@ -173,6 +201,11 @@ for (const [persist, title] of [
     const { size } = b1.map('room')
     t.deepEqual(hosts.copiesBeside('b1'), ['a1'])
     t.true(persist ? size === 102 : size > 30 && size <= 42, `${size} keys`)
+    // A script that lacks the option reads the store, while its server is down.
+    await hosts.done(new KeyvTribeline({ cluster: x1, name: 'room' }).get('key 0'))
+    hosts.sim.crash('b1')
+    await hosts.sim.run(5_000)
+    t.is(x1.map('room').size, size)
   })
 }
 

@@ -253,6 +253,26 @@ test('large journals stop no write while a new process reads them, or after the 
   t.deepEqual(hosts.warnings, [])
 })
 
+test('a burst of overwrites never leaves a store without room for its snapshot, even if that is interrupted', async t => {
+  const hosts = new SmallHosts(1, 40 * MIB)
+  const { volume } = hosts.folder()
+  await hosts.started('a1')
+  for (let n = 0; n < 700; n++) await hosts.set('a1', 'tokens', `key ${n % 200}`)
+  const isUnfinished = (file: string): boolean => file.endsWith('.unfinished') && volume.read(file).length > 8 * MIB
+  volume.syncMs = 1_000
+  await hosts.sim.runUntil(() => volume.files('tribeline-tables/map=tokens').some(isUnfinished), { within: 10_000 })
+  await hosts.restart('crash', 'a2')
+  await hosts.sim.run(10_000)
+  t.deepEqual([await hosts.set('a2', 'tokens', 'key 0'), hosts.storedBytes('tokens') < 11 * MIB], ['set', true])
+})
+
+test('with little room and a slow disk, snapshots follow each other closely, so that no set is rejected', async t => {
+  const hosts = new SmallHosts(1, 100 * MIB)
+  hosts.folder().volume.syncMs = 500
+  await hosts.started('a1')
+  t.deepEqual([...(await hosts.write('a1', 'tokens', 1_800, 600))], ['set'])
+})
+
 test('with little room, snapshots come earlier, so that the keys stay stored', async t => {
   const hosts = new SmallHosts(1, 100 * MIB)
   await hosts.started('a1')

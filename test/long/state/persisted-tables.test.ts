@@ -105,7 +105,7 @@ test('a process that opens a stored map with persist: false warns, and the keys 
   await run('a2', false)
   t.deepEqual([await run('a3', undefined), await run('a4', undefined)], [[], ['a3']])
   t.is(hosts.warnings.length, 2)
-  t.regex(hosts.warnings[0]!, /^a2: It has map:codes, but this process opens that with persist: false/)
+  t.regex(hosts.warnings[0]!, /^a2: It has map:codes, but a process opens that with persist: false/)
   t.regex(hosts.warnings[1]!, /^a3: The stored keys of map:codes are set aside in tribeline-old-tables/)
 })
 

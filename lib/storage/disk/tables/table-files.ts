@@ -15,6 +15,8 @@ const READ_BYTES = 131_072
 /** How often the files are listed again, because another process has replaced some meanwhile. */
 const LISTINGS_MAX = 8
 
+type FileEnding = typeof SNAPSHOT | typeof UNFINISHED | ''
+
 /** A file that is open for reading. Another process may remove it meanwhile without harm. */
 export interface OpenFile {
   readonly name: string
@@ -34,15 +36,20 @@ export class TableFiles {
     this.journals = new JournalFolder(fs, root, folderName)
   }
 
-  /** The size of the snapshots, or of all files. */
-  bytes(part?: 'snapshots'): number {
-    const names = this.#names().filter(name => part === undefined || name.endsWith(SNAPSHOT))
-    return names.reduce((sum, name) => sum + (this.journals.fs.stat(this.#pathOf(name))?.size ?? 0), 0)
+  /** The size of the files with this ending, or of all. */
+  bytes(ending: FileEnding = ''): number {
+    return this.#sizes(ending).reduce((sum, size) => sum + size, 0)
   }
 
-  /** Returns whether there was a file. Snapshots go first, because they have the oldest values. */
-  removeAll(): boolean {
-    const names = this.#names().sort((a, b) => Number(b.endsWith(SNAPSHOT)) - Number(a.endsWith(SNAPSHOT)))
+  /** What a snapshot takes that has not replaced the other files yet. */
+  pendingBytes(): number {
+    const [, ...further] = this.#sizes(SNAPSHOT).sort((a, b) => a - b)
+    return [...further, ...this.#sizes(UNFINISHED)].reduce((sum, size) => sum + size, 0)
+  }
+
+  /** Removes the files with this ending, or all. Returns whether there was a file. Snapshots go first, because they have the oldest values. */
+  remove(ending: FileEnding = ''): boolean {
+    const names = this.#names(ending).sort((a, b) => Number(b.endsWith(SNAPSHOT)) - Number(a.endsWith(SNAPSHOT)))
     for (const name of names) this.journals.remove(name)
     if (names.length > 0) this.journals.syncNow()
     return names.length > 0
@@ -72,7 +79,7 @@ export class TableFiles {
     const { fs } = this.journals
     const marker = Buffer.from(random.bytes(MARKER_BYTES))
     const name = marker.toString('hex')
-    const abandoned = this.#names().filter(one => one.endsWith(UNFINISHED))
+    const abandoned = this.#names(UNFINISHED)
     this.journals.make()
     const fd = fs.open(this.#pathOf(name + UNFINISHED), 'wx')
     try {
@@ -105,8 +112,12 @@ export class TableFiles {
     return path.join(this.journals.path, name)
   }
 
-  #names(): string[] {
-    return namesIn(this.journals.fs, this.journals.path).filter(name => FILE_NAME.test(name))
+  #sizes(ending: FileEnding): number[] {
+    return this.#names(ending).map(name => this.journals.fs.stat(this.#pathOf(name))?.size ?? 0)
+  }
+
+  #names(ending: FileEnding = ''): string[] {
+    return namesIn(this.journals.fs, this.journals.path).filter(name => FILE_NAME.test(name) && name.endsWith(ending))
   }
 }
 

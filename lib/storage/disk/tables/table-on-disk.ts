@@ -263,7 +263,8 @@ export class TableOnDisk implements StoredTable {
       closeAll(opened)
     }
     this.#folders = [...folders].filter(id => id !== this.#deps.folderId())
-    this.#unmetFolders ??= this.#folders
+    // A follower may end before it has met the others.
+    this.#unmetFolders ??= this.#host.isFollower ? [] : this.#folders
     return opened
   }
 
@@ -271,7 +272,7 @@ export class TableOnDisk implements StoredTable {
     const { files } = this.#deps
     if (!this.#host.isReady() || this.#host.table.seen.isEmpty) return
     // Without a snapshot, the table is new or its files were deleted.
-    const isMissing = this.#isBehind || this.#hasUnstored || files.bytes('snapshots') === 0
+    const isMissing = this.#isBehind || this.#hasUnstored || files.bytes('.snapshot') === 0
     if (isMissing || this.#namesWrongFolders() || this.#share.hasSurplus) yield* this.#compact()
   }
 
@@ -281,7 +282,10 @@ export class TableOnDisk implements StoredTable {
     let isDone = false
     try {
       const purpose = this.#share.snapshotPurpose
-      if (room.left(purpose) < this.#share.bytes) throw NO_ROOM
+      const fits = (): boolean => room.left(purpose) >= this.#share.bytes
+      // A process that was killed may have left a part of a snapshot.
+      if (!fits() && files.remove('.unfinished')) room.measure()
+      if (!fits()) throw NO_ROOM
       files.journals.seal()
       const replaced = yield* this.#mergeAll()
       this.#isStoring = this.#hasUnstored
@@ -299,7 +303,8 @@ export class TableOnDisk implements StoredTable {
       this.#isBehind ||= !isDone
       const nowMs = clock.monotonic()
       // Full journals cannot wait long.
-      this.#workAtMs = this.#readByMs === undefined ? nowMs + Math.min(RETRY_MS, PAUSE_FACTOR * (nowMs - sinceMs)) : 0
+      const mayPause = this.#readByMs === undefined && !this.#share.isTight
+      this.#workAtMs = mayPause ? nowMs + Math.min(RETRY_MS, PAUSE_FACTOR * (nowMs - sinceMs)) : 0
     }
   }
 

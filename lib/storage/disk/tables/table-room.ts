@@ -35,6 +35,11 @@ export class TableRoom {
     this.#clock = clock
   }
 
+  /** What a snapshot may borrow. */
+  get loanBytes(): number {
+    return (LEVELS.journal - LEVELS.loan) * this.#sparedBytes
+  }
+
   /** The bytes that are left for this purpose. It can be negative. */
   left(purpose: RoomPurpose): number {
     if (this.#clock.recent() >= this.#measureAtMs || this.#writtenBytes > MEASURE.share * this.#sparedBytes)

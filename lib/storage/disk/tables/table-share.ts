@@ -40,7 +40,12 @@ export class TableShare {
   }
 
   get isFull(): boolean {
-    return this.#deps.room.left('set') < 0
+    return !this.#fits('set', 0)
+  }
+
+  /** Whether the journals could use up their room during a pause between snapshots. */
+  get isTight(): boolean {
+    return this.#deps.room.left('cache') < 3 * this.bytes
   }
 
   /** Which room the next snapshot may take. Throws the errors of the file system. */
@@ -61,21 +66,20 @@ export class TableShare {
       SURPLUS_MIN.share * bytes,
       Math.min(bytes, room.left('cache') - bytes),
     )
-    return files.bytes() - bytes > surplusMax && room.left(this.snapshotPurpose) >= bytes
+    return files.bytes() - bytes > surplusMax && room.left(this.snapshotPurpose) + files.bytes('.unfinished') >= bytes
   }
 
   mayAppend(bytes: number, isUrgent: boolean): boolean {
     const { room } = this.#deps
-    return this.#host.isCache()
-      ? !this.isInMemory && room.take('cache', bytes)
-      : room.take('journal', bytes) || isUrgent
+    if (this.#host.isCache()) return !this.isInMemory && room.take('cache', bytes)
+    return (this.#fits('journal', bytes) && room.take('loan', bytes)) || isUrgent
   }
 
   /** Call it now and then, once the files are read. Without a snapshot, a cache needs room for two. */
   check(): void {
     const { files, room } = this.#deps
     const [leftBytes, wantedBytes] = [room.left('cache'), 2 * this.bytes]
-    const cannotBegin = (): boolean => files.bytes('snapshots') === 0 && leftBytes + files.bytes() < wantedBytes
+    const cannotBegin = (): boolean => files.bytes('.snapshot') === 0 && leftBytes + files.bytes() < wantedBytes
     this.isInMemory = false
     if (this.#host.isCache() && (leftBytes < 0 || (leftBytes < wantedBytes && attempt(cannotBegin)))) this.giveUpFiles()
     else if (this.isFull)
@@ -89,10 +93,19 @@ export class TableShare {
   giveUpFiles(): void {
     const { files, room, name } = this.#deps
     this.isInMemory = true
-    if (attempt(() => files.removeAll()) === true) room.measure()
+    if (attempt(() => files.remove()) === true) room.measure()
     this.#failure.report(
       `The cache ${name} is only in memory, because the folder has no room for it or cannot be written`,
       'Until that changes, a restart of all members empties it',
     )
+  }
+
+  /** Journals must leave room for the snapshot that replaces them, or the files could never shrink. One under way has taken that room. */
+  #fits(purpose: RoomPurpose, bytes: number): boolean {
+    const { files, room } = this.#deps
+    const wantedBytes = (): number => bytes + Math.max(0, this.bytes - room.loanBytes)
+    if (room.left(purpose) >= wantedBytes()) return true
+    room.measure()
+    return room.left(purpose) + (attempt(() => files.pendingBytes()) ?? 0) >= wantedBytes() && room.left('loan') > 0
   }
 }

@@ -12,7 +12,7 @@ for (const [name, message] of Object.entries(sampleMessages())) {
   })
 }
 
-for (const [name, use] of Object.entries({ ask: 'all', state: 'none' })) {
+for (const [name, use] of Object.entries({ ask: 'all', state: 'follows' })) {
   test(`the table message ${name} of release 0.10.0 has the use ${use}, which follows from its folder`, t => {
     const golden = readFileSync(`test/golden/table/${name}.hex`, 'utf8').trim()
     t.like(decodeTableMessage(Buffer.from(golden, 'hex')), { kind: name, round: 2, state: { isFull: false, use } })
