@@ -67,7 +67,11 @@ export function oneOf<T extends string>(fallback: T, ...values: readonly T[]): O
 }
 
 /** A string that matches `pattern`. `expected` describes the pattern in words. */
-export function text(fallback: string, pattern: RegExp, expected: string): OptionRule<string> {
+export function text<F extends string | undefined>(
+  fallback: F,
+  pattern: RegExp,
+  expected: string,
+): OptionRule<string | F> {
   return { expected, fallback, accepts: value => typeof value === 'string' && pattern.test(value) }
 }
 

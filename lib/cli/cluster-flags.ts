@@ -70,7 +70,8 @@ export function clusterOptionsOf(flags: Flags, values: Values<typeof GROUP_FLAGS
   }
   for (const [name, { sets, value: kind = '' }] of Object.entries(flags)) {
     const value = (values as AnyValues)[name]
-    if (sets !== undefined && value !== undefined) set(sets, NUMERIC.has(kind) ? numberOrText(value) : value)
+    const isNumber = NUMERIC.has(kind) && typeof value === 'string' && /^\d{1,15}$/.test(value)
+    if (sets !== undefined && value !== undefined) set(sets, isNumber ? Number(value) : value)
   }
   const { member, dns, multicast, interface: bind } = values
   if (multicast !== undefined) {
@@ -109,7 +110,3 @@ const FLAGS_OF: Readonly<Record<string, string>> = {
 
 /** All other values stay text, because a name can consist of digits. */
 const NUMERIC: ReadonlySet<string> = new Set(['PORT', 'COUNT', 'NUMBER'])
-
-function numberOrText(value: unknown): unknown {
-  return typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : value
-}

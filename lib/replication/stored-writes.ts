@@ -12,7 +12,7 @@ const AGAIN_MS = 20
 const CONFIRM_MS = 1_000
 /** How long a logout without a journal waits for the first disk. It may be slow, or pass to the next process in a reload. */
 const FIRST_DISK_MS = 5_000
-/** The third part of a request about a logout. Releases that do not know it respond as to any write. */
+/** The third part of a request about a logout. */
 const LOGOUT = 'logout'
 /** In place of an id: this member. */
 const HERE = ''

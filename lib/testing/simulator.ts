@@ -35,7 +35,7 @@ export class Simulator {
   constructor(options: SimulatorOptions) {
     this.seed = options.seed
     this.random = new SimRandom(options.seed)
-    this.#settle = options.settle ?? turnOfEventLoop
+    this.#settle = options.settle ?? (() => new Promise(resolve => void setImmediate(resolve)))
     this.#eventLimitPerMs = options.eventLimitPerMs ?? 100_000
   }
 
@@ -102,7 +102,7 @@ export class Simulator {
   /** Lets promises settle without moving time. */
   async settle(): Promise<void> {
     await this.#settle()
-    this.#rethrow()
+    if (this.#failure !== undefined) throw this.#failure.error
   }
 
   async #runTo(endMs: number, predicate: (() => boolean) | undefined): Promise<boolean> {
@@ -152,12 +152,4 @@ export class Simulator {
     if (number === undefined) this.#kinds.set(name, (number = this.#kinds.size + 1))
     return number
   }
-
-  #rethrow(): void {
-    if (this.#failure !== undefined) throw this.#failure.error
-  }
-}
-
-function turnOfEventLoop(): Promise<void> {
-  return new Promise(resolve => void setImmediate(resolve))
 }

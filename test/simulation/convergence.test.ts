@@ -21,7 +21,7 @@ function node(name: MemberId, context?: ReadonlyMap<MemberId, number>, limit: Ac
     copy: { buckets: { hashes: [{ high: limit.wallMs, low: context === undefined ? 0 : 1 }] } },
     keys: () => (context === undefined ? [] : [KEY]),
     inspect: () => context && { key: KEY, context, limit, attributes: { cells: [] } },
-    isUpholding: () => false,
+    repeatedRemovals: new Set(),
     seen: (origin: MemberId, seq: number) => origin === 'old' || (origin === 'c' && seq <= 3),
   }
   return { id: name, name, replica } as unknown as SimNode

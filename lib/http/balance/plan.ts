@@ -29,6 +29,7 @@ const TOLERANCE = 0.05
 export function planMoves(loads: readonly ServerLoad[]): Move[] {
   const servers = loads.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   const shares = sharesOf(servers)
+  const isNear = (own: number, share: number): boolean => Math.abs(own - share) <= Math.max(1, share * TOLERANCE)
   if (servers.every(({ clients }, at) => isNear(clients, shares[at] as number))) return []
   const takers = servers.flatMap(({ name, clients, isReached }, at) => {
     const lack = (shares[at] as number) - clients
@@ -46,10 +47,6 @@ export function planMoves(loads: readonly ServerLoad[]): Move[] {
     }
   }
   return moves
-}
-
-function isNear(clients: number, share: number): boolean {
-  return Math.abs(clients - share) <= Math.max(1, share * TOLERANCE)
 }
 
 /** The number of clients that each server should have. They add up to the present number. */

@@ -1,6 +1,6 @@
 import { parseCookie, type SerializeOptions, stringifySetCookie } from 'cookie'
 import { InvalidOptionError } from '../../base/errors.js'
-import { checkNames, custom, flag, type OptionRule, oneOf, pick } from '../../base/options.js'
+import { checkNames, custom, flag, type OptionRule, oneOf, pick, text } from '../../base/options.js'
 import { NodeClock } from '../../base/runtime/node-clock.js'
 import { withTrimmed } from '../../channel/security/secrets.js'
 import { copied } from '../../channel/wire/text.js'
@@ -30,7 +30,7 @@ const HOST_CLOCK = new NodeClock()
 let lastExpiry = { atSecond: -1, text: '' }
 
 const RULES: { readonly [Name in keyof Required<SessionCookieOptions>]: OptionRule<unknown> } = {
-  path: custom<unknown>(undefined, "a path: '/' and what follows, without ;", isPath),
+  path: text(undefined, /^\/[ -:<-~]*$/, "a path: '/' and what follows, without ;"),
   httpOnly: flag(true),
   sameSite: oneOf('lax', 'lax', 'strict', 'none'),
   secure: custom<unknown>(undefined, "true, false or 'auto'", value => typeof value === 'boolean' || value === 'auto'),
@@ -39,7 +39,7 @@ const RULES: { readonly [Name in keyof Required<SessionCookieOptions>]: OptionRu
     'a positive number of milliseconds',
     value => typeof value === 'number' && value > 0,
   ),
-  domain: custom<unknown>(undefined, 'a host name, without a port', isDomain),
+  domain: text(undefined, /^\.?[a-z\d-]+(\.[a-z\d-]+)*$/i, 'a host name, without a port'),
   partitioned: flag(false),
 }
 
@@ -217,16 +217,8 @@ function asRoute(text: string | undefined): string | undefined {
   return text !== undefined && ROUTE.test(text) ? text : undefined
 }
 
-function isPath(value: unknown): boolean {
-  return typeof value === 'string' && /^\/[ -:<-~]*$/.test(value)
-}
-
 function isLibrarySite(value: unknown): boolean {
   return typeof value === 'string' ? value === 'auto' || /^(lax|strict|none)$/i.test(value) : typeof value === 'boolean'
-}
-
-function isDomain(value: unknown): boolean {
-  return typeof value === 'string' && /^\.?[a-z\d-]+(\.[a-z\d-]+)*$/i.test(value)
 }
 
 /** The secrets as a list, or else those of the cluster. Throws an InvalidOptionError if one is missing or empty. */

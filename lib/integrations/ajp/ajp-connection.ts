@@ -85,7 +85,8 @@ export class AjpConnection implements StreamHandlers {
   close(keepsPromise: boolean): void {
     if (this.#isClosing && this.#isDeaf && this.#stream.bufferedBytes === 0) return this.#stream.destroy()
     this.#isClosing = true
-    if (!this.#isServing && !(keepsPromise && this.#isPromised)) this.#finish()
+    const isServing = this.#exchange !== undefined || this.#held !== undefined
+    if (!isServing && !(keepsPromise && this.#isPromised)) this.#finish()
   }
 
   destroy(): void {
@@ -135,10 +136,6 @@ export class AjpConnection implements StreamHandlers {
     this.#isDeaf = true
     this.#abandon()
     this.#context.closed(this)
-  }
-
-  get #isServing(): boolean {
-    return this.#exchange !== undefined || this.#held !== undefined
   }
 
   #take(payload: Buffer): void {

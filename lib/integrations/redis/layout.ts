@@ -30,7 +30,8 @@ export class RedisLayout {
 
   /** The session's hash. In a Redis Cluster, sessions whose ids have the same last four characters are on one server. */
   session(id: string): string {
-    return `${this.sessions}${tagOf(id)}}${id}`
+    const tag = id.slice(-TAG_LENGTH).replace(/[{}]/g, '_')
+    return `${this.sessions}${tag}}${id}`
   }
 
   /** The call of a script for a session. `newId`: the id that the session gets. */
@@ -49,10 +50,6 @@ export class RedisLayout {
   principal(principal: string): string {
     return `${this.prefix}user:${principal}`
   }
-}
-
-function tagOf(id: string): string {
-  return id.slice(-TAG_LENGTH).replace(/[{}]/g, '_')
 }
 
 /** A new id for a session that is already stored. It keeps the end of the old one, so that both keys are on one server. */

@@ -122,7 +122,9 @@ export class CatchUp {
         caller.leftMs -= Math.min(now - caller.countedAtMs, caller.stepMs)
         caller.countedAtMs = now
       }
-      const { late, rest } = Object.groupBy(entry.done, one => (this.#isLate(one) ? 'late' : 'rest'))
+      const isLate = ({ leftMs, goesOn }: Caller): boolean =>
+        this.#isClosed || (leftMs <= 0 && goesOn?.(-leftMs) !== true)
+      const { late, rest } = Object.groupBy(entry.done, one => (isLate(one) ? 'late' : 'rest'))
       if (late === undefined) continue
       if (rest === undefined) this.#waiting.delete(name)
       else this.#waiting.set(name, { ...entry, done: rest })
@@ -130,10 +132,6 @@ export class CatchUp {
       this.#size -= late.length
       for (const { run } of late) run(false)
     }
-  }
-
-  #isLate({ leftMs, goesOn }: Caller): boolean {
-    return this.#isClosed || (leftMs <= 0 && goesOn?.(-leftMs) !== true)
   }
 
   #settle(name: string, { done }: Waiting): void {

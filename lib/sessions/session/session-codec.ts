@@ -49,7 +49,7 @@ function counter(limits: ValueLimits): (this: unknown, name: string, value: unkn
 export function encodeAttribute(
   value: unknown,
   limits: ValueLimits = { bytesMax: VALUE_BYTES_MAX, subject: () => 'A value' },
-  mayRepeat: (value: object) => boolean = always,
+  mayRepeat: (value: object) => boolean = () => true,
 ): Uint8Array {
   try {
     return encodeValue(value, limits, { callsEachToJson: true, mayRepeat })
@@ -57,10 +57,6 @@ export function encodeAttribute(
     if (error !== NO_TREE && !(error instanceof MessageTooLargeError)) throw error
     return encodeValue(value, limits, { callsEachToJson: true })
   }
-}
-
-function always(): boolean {
-  return true
 }
 
 /** The codec used if the option `codec` is not set. */

@@ -71,14 +71,11 @@ export function decodeHits(body: readonly unknown[]): Hit[] {
 
 /** The states in the body of a reply, which is their concatenation. @throws {ProtocolError} */
 export function decodeStates(body: readonly unknown[], count: number): WindowState[] {
+  const isNumber = (value: unknown): boolean => Number.isFinite(value) || value === Infinity
   if (body.length !== STATE_FIELDS * count || !body.every(isNumber)) throw malformed()
   const states: WindowState[] = []
   for (let at = 0; at < body.length; at += STATE_FIELDS) states.push(body.slice(at, at + STATE_FIELDS) as WindowState)
   return states
-}
-
-function isNumber(value: unknown): boolean {
-  return Number.isFinite(value) || value === Infinity
 }
 
 function malformed(): ProtocolError {

@@ -109,7 +109,7 @@ export class Upkeep implements Evictable {
   /** A writer makes room for more than it has written, so that no flood outruns the ticks. */
   makeRoom(blockBytes: number): void {
     const { table, budget, maxSize } = this.#deps
-    for (let left = 2; left > 0 && table.shown.size > maxSize; left--) this.#shrink()
+    for (let left = 2; left > 0 && table.shown.size > maxSize; left--) if (!table.expire()) this.#evict()
     // Deletes are never refused, so their tombstones must not pile up.
     this.hasRoom()
     if (budget.maxBytesOf(this) === Infinity || budget.excessBytes <= 0) return
@@ -154,10 +154,6 @@ export class Upkeep implements Evictable {
     outbox.sendWithin(0)
     this.#isResting = hasMore
     if (hasMore) after(REST_MS, () => this.#work(step, Math.min(bytes + SLICE_BYTES.more, SLICE_BYTES.most)))
-  }
-
-  #shrink(): boolean {
-    return this.#deps.table.expire() || this.#evict()
   }
 
   #freeUnused(): boolean {

@@ -119,7 +119,7 @@ export class PartitionTopic implements Topic {
   /** Notifies the replica which other members have the partition open now. `why`: the reason why a member has it no more. */
   meet(fellows: readonly Fellow[], why: (fellow: Fellow) => DisappearedReason): void {
     const before = this.#fellows
-    if (sameFellows(before, fellows)) return
+    if (before.length === fellows.length && before.every(fellow => has(fellows, fellow))) return
     this.#fellows = fellows
     this.#members = fellows.map(fellow => this.#known(fellow))
     this.#all = fellows.map(({ member }) => member.id)
@@ -193,10 +193,6 @@ export class PartitionTopic implements Topic {
 
 function has(fellows: readonly Fellow[], { member, openedAtMs }: Fellow): boolean {
   return fellows.some(other => other.member.id === member.id && other.openedAtMs === openedAtMs)
-}
-
-function sameFellows(a: readonly Fellow[], b: readonly Fellow[]): boolean {
-  return a.length === b.length && a.every(fellow => has(b, fellow))
 }
 
 /** Whether a replica's message is a piece of a state transfer. */

@@ -126,7 +126,7 @@ function* lackedExpiries(one: Replica, other: Replica): Generator<[RecordKey, Re
 
 /** Whether somebody is about to tell of a record's end: whoever has seen the same will then have seen less. */
 function isUpheld(key: RecordKey, world: World): boolean {
-  return world.live.some(({ replica }) => replica.isUpholding(key))
+  return world.live.some(({ replica }) => replica.repeatedRemovals.has(key))
 }
 
 /** Whether two copies have the same hash in each bucket. */

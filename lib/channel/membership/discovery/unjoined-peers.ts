@@ -44,7 +44,8 @@ export class UnjoinedPeers {
   /** Call for each handshake and authenticated heartbeat. */
   signed(member: Member, via?: Endpoint): void {
     const { clock, local, linkTo } = this.#deps
-    if (!mayOwnSessions(member) || member.id === local().id || linkTo(member.id) !== 'none') return
+    const mayOwnSessions = member.isGuest !== true && member.hasNoWeight !== true
+    if (!mayOwnSessions || member.id === local().id || linkTo(member.id) !== 'none') return
     const atMs = clock.monotonic()
     // Nobody dials its own address.
     const hasFailed = endpointKey(member) === endpointKey(local())
@@ -87,10 +88,6 @@ export class UnjoinedPeers {
   #with(link: Link): Sign[] {
     return [...this.#signs.values()].filter(({ member }) => this.#deps.linkTo(member.id) === link)
   }
-}
-
-function mayOwnSessions({ isGuest, hasNoWeight }: Member): boolean {
-  return isGuest !== true && hasNoWeight !== true
 }
 
 function placeOf(member: Member): string {

@@ -100,14 +100,11 @@ export const FIRST_HANDLE = 0x7e0000
 /** The bytes of each primitive type. */
 export const WIDTHS: Readonly<Record<string, number>> = { B: 1, Z: 1, C: 2, S: 2, I: 4, F: 4, J: 8, D: 8 }
 
-function hasData({ fields, flags }: JavaClass): boolean {
-  return fields.length > 0 || (flags & FLAG.writes) !== 0
-}
-
 /** The classes that write data for an object of this class, the topmost first. */
 export function lineageOf(type: JavaClass): JavaClass[] {
   if ((type.flags & FLAG.externalizable) !== 0) return [type]
   const lineage: JavaClass[] = []
+  const hasData = ({ fields, flags }: JavaClass): boolean => fields.length > 0 || (flags & FLAG.writes) !== 0
   for (let one: JavaClass | null = type; one !== null; one = one.parent) if (hasData(one)) lineage.push(one)
   return lineage.reverse()
 }

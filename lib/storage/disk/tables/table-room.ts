@@ -17,9 +17,7 @@ const LEVELS: Readonly<Record<RoomPurpose, number>> = { cache: 1.5, set: 1.25, j
 export type RoomPurpose = 'cache' | 'set' | 'journal' | 'loan'
 
 /** The error for a write that would take the room of the sessions. */
-export const NO_ROOM: Error = Object.assign(new Error('the rest of the volume is reserved for the sessions'), {
-  code: 'ENOSPC',
-})
+export const NO_ROOM: Error = Object.assign(new Error('the sessions need the rest of the volume'), { code: 'ENOSPC' })
 
 /** Tells the tables of a process how much they may write. Without a known size of the volume, nothing limits them. Never throws. */
 export class TableRoom {

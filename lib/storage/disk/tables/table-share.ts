@@ -7,11 +7,7 @@ import type { RoomPurpose, TableRoom } from './table-room.js'
 /** The files may always exceed their table by so many bytes, and by this share, before a snapshot replaces them. */
 const SURPLUS_MIN = { bytes: 1_048_576, share: 1 / 8 }
 
-interface TableShareDeps {
-  readonly name: string
-  readonly files: TableFiles
-  readonly room: TableRoom
-}
+type TableShareDeps = { readonly name: string; readonly files: TableFiles; readonly room: TableRoom }
 
 /** Decides how much of the volume the files of one table take. See "Room on the volume" in the README of the disk storage. */
 export class TableShare {
@@ -61,11 +57,8 @@ export class TableShare {
   get hasSurplus(): boolean {
     const { files, room } = this.#deps
     const { bytes } = this
-    const surplusMax = Math.max(
-      SURPLUS_MIN.bytes,
-      SURPLUS_MIN.share * bytes,
-      Math.min(bytes, room.left('cache') - bytes),
-    )
+    const roomBytes = Math.min(bytes, room.left('cache') - bytes)
+    const surplusMax = Math.max(SURPLUS_MIN.bytes, SURPLUS_MIN.share * bytes, roomBytes)
     return files.bytes() - bytes > surplusMax && room.left(this.snapshotPurpose) + files.bytes('.unfinished') >= bytes
   }
 
@@ -82,11 +75,7 @@ export class TableShare {
     const cannotBegin = (): boolean => files.bytes('.snapshot') === 0 && leftBytes + files.bytes() < wantedBytes
     this.isInMemory = false
     if (this.#host.isCache() && (leftBytes < 0 || (leftBytes < wantedBytes && attempt(cannotBegin)))) this.giveUpFiles()
-    else if (this.isFull)
-      this.#failure.report(
-        'Its volume is nearly full',
-        'The rest is left to the sessions, so a restart can lose new keys',
-      )
+    else if (this.isFull) this.#failure.report('Its volume is nearly full', 'A restart can lose new keys')
   }
 
   /** The files of a cache must not outlive a write that they lack, or a restart would bring the older value back. */
@@ -94,10 +83,8 @@ export class TableShare {
     const { files, room, name } = this.#deps
     this.isInMemory = true
     if (attempt(() => files.remove()) === true) room.measure()
-    this.#failure.report(
-      `The cache ${name} is only in memory, because the folder has no room for it or cannot be written`,
-      'Until that changes, a restart of all members empties it',
-    )
+    const why = `The cache ${name} is only in memory, because the folder has no room for it or cannot be written`
+    this.#failure.report(why, 'Until that changes, a restart of all members empties it')
   }
 
   /** Journals must leave room for the snapshot that replaces them, or the files could never shrink. One under way has taken that room. */
