@@ -129,7 +129,8 @@ export function refuseUnknown(given: object | undefined, known: readonly string[
   for (const name in given) {
     if (known.includes(name) || !Object.hasOwn(given, name)) continue
     // Without its value, which may be a secret.
-    throw new InvalidOptionError(path + name, `one of the known names (${known.join(', ') || 'there is none'})`, name)
+    const names = known.join(', ') || 'there is none'
+    throw new InvalidOptionError(path + name, `one of the known names (${names}), or be removed`, name)
   }
 }
 

@@ -31,7 +31,11 @@ test('an option that is not set gets its default, and the result is frozen', t =
 })
 
 const refused: readonly [string, unknown, RegExp][] = [
-  ['an unknown name', { prot: 1 }, /^Option prot must be one of the known names \(name, receiver, ack\); got "prot"$/],
+  [
+    'an unknown name',
+    { prot: 1 },
+    /^Option prot must be one of the known names \(name, receiver, ack\), or be removed; got "prot"$/,
+  ],
   ['a nested unknown name', { receiver: { prt: 1 } }, /^Option receiver\.prt must be one of the known names/],
   ['a name every object has', { toString: 1 }, /^Option toString must be one of the known names/],
   [

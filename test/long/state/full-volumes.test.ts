@@ -81,7 +81,7 @@ for (const part of ['cache', 'tokens', 'plain'] as const) {
       leastBytes = Math.min(leastBytes, hosts.folder().volume.leftBytes)
     }
     t.true(leastBytes > 3.5 * MIB, `${leastBytes} bytes`)
-    t.regex(a1.stats().disk?.problem ?? '', /no room|nearly full/)
+    t.regex(a1.stats().disk?.problem ?? '', /nearly full/)
     const id = await hosts.logIn('a1')
     await hosts.restart('drain', 'a2')
     t.is(hosts.states('a2', [id]), 'current')
@@ -193,6 +193,17 @@ test('a store with persist: true accepts sets while one host has room, or none h
   t.deepEqual(await outcomes(), ['STORE_FULL'])
   hosts.sim.crash('b1')
   t.deepEqual(await outcomes(), ['set'])
+})
+
+test('each set that resolves while two volumes fill up quickly survives a restart', async t => {
+  const hosts = new SmallHosts()
+  await hosts.started('a1', 'b1')
+  for (const id of 'ab') hosts.leave(id, 6 * MIB)
+  await hosts.sim.run(2_000)
+  let count = 0
+  while ((await hosts.set(count % 2 ? 'a1' : 'b1', 'tokens', `key ${count}`, 'x'.repeat(200_000))) === 'set') count++
+  await hosts.restart('crash', 'a2', 'b2')
+  t.true(count > 0 && hosts.sim.node('a2').map('tokens').size >= count)
 })
 
 test('a cache that fills the volume does not make a store with persist: true reject', async t => {

@@ -83,7 +83,7 @@ export class TableShare {
     const { files, room, name } = this.#deps
     this.isInMemory = true
     if (attempt(() => files.remove()) === true) room.measure()
-    const why = `The cache ${name} is only in memory, because the folder has no room for it or cannot be written`
+    const why = `Its volume is nearly full or cannot be written, so the cache ${name} is only in memory`
     this.#failure.report(why, 'Until that changes, a restart of all members empties it')
   }
 

@@ -22,7 +22,7 @@ class Host {
 const refused: readonly (readonly [options: object, message: RegExp])[] = [
   [
     { maxlifetime: 5 },
-    /^Option maxlifetime must be one of the known names \(cluster, secret, .*maxLifetime.*\); got "maxlifetime"$/,
+    /^Option maxlifetime must be one of the known names \(cluster, secret, .*maxLifetime.*\), or be removed; got "maxlifetime"$/,
   ],
   [{ resave: false }, /^Option resave must be one of the known names/],
   [{ name: 'a b' }, /^Option name must be a name that a cookie may have; got "a b"$/],
@@ -35,7 +35,7 @@ const refused: readonly (readonly [options: object, message: RegExp])[] = [
   [{ cookie: 'sid' }, /^Option cookie must be an object; got "sid"$/],
   [
     { cookie: { maxage: 5 } },
-    /^Option cookie\.maxage must be one of the known names \(path, httpOnly, .*\); got "maxage"$/,
+    /^Option cookie\.maxage must be one of the known names \(path, httpOnly, .*\), or be removed; got "maxage"$/,
   ],
   [{ cookie: { httponly: true } }, /^Option cookie\.httponly must be one of the known names/],
   [{ cookie: { httpOnly: 'false' } }, /^Option cookie\.httpOnly must be true or false; got "false"$/],
