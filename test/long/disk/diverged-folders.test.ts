@@ -116,13 +116,16 @@ for (const [kind, Hosts] of Object.entries({ persist: StoredCodes, diskStorage: 
 }
 
 test('the wait goes on while the newer host cannot read its database', async t => {
-  const hosts = new OwnFolders(SEED)
-  const { ended, live } = await scaleDown(hosts, ['a1', 'b1'])
-  hosts.full.add('b')
-  hosts.sim.sim.schedule(30_000, 'repair', 'client', () => void hosts.full.clear())
-  await secondsToStart(hosts, ['a1', 'b1'], name => t.deepEqual(served(hosts, name, ended), []))
-  await hosts.sim.run(3_000)
-  t.deepEqual(served(hosts, 'a1', live), live)
+  // With the last two seeds, the question arrives while that host is merging its database.
+  for (const seed of [SEED, 4, 6]) {
+    const hosts = new OwnFolders(seed)
+    const { ended, live } = await scaleDown(hosts, ['a1', 'b1'])
+    hosts.full.add('b')
+    hosts.sim.sim.schedule(30_000, 'repair', 'client', () => void hosts.full.clear())
+    await secondsToStart(hosts, ['a1', 'b1'], name => t.deepEqual(served(hosts, name, ended), []))
+    await hosts.sim.run(3_000)
+    t.deepEqual(served(hosts, 'a1', live), live)
+  }
 })
 
 test('a host with a member list is ready right after its wait', async t => {
