@@ -66,12 +66,11 @@ export interface ResolvedSessionsOptions {
   readonly quorum?: number
 }
 
-const TIME_RULES: RulesOf<Required<BackupTimeOptions>> = {
+/** The rules for {@link BackupTimeOptions}. */
+export const TIME_RULES: RulesOf<Required<BackupTimeOptions>> = {
   backupIntervalMs: wholeNumber(0, 0, 60_000),
   backupTrigger: wholeNumber(0, 0, 1_000_000),
 }
-/** The defaults of these options. */
-export const BACKUP_TIME_DEFAULTS: Required<BackupTimeOptions> = resolve(TIME_RULES, {})
 const QUORUM_RULE = wholeNumber(0, 0, 1_024)
 const TIME_NAMES = Object.keys(TIME_RULES)
 

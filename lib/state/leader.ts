@@ -10,6 +10,7 @@ import { unlessStopped } from '../channel/unless-stopped.js'
 import { Ballot, VOTE_MS } from './election/ballot.js'
 import type { HostCount } from './election/host-count.js'
 import { RESPONSE_MS, Round } from './election/round.js'
+import type { LeaderStatus } from './shared-status.js'
 
 const ASK_EVERY_MS = 1_000
 /** Counted from the request for votes. It is shorter than a vote, because clocks run at different rates. */
@@ -115,14 +116,10 @@ export class Leader extends Emitter<LeaderEvents> {
     return this.#term !== undefined
   }
 
-  /** Whether this member has not had the time to take part in an election. For the status. @internal */
-  get isNew(): boolean {
-    return this.#deps.clock.monotonic() < this.#ballot.openedAtMs + VOTE_MS + RESPONSE_MS
-  }
-
-  /** Whether this member cannot lead, because it reaches less than half of the hosts. For the status. @internal */
-  get isInMinority(): boolean {
-    return this.#isInMinority
+  /** @internal */
+  get status(): Omit<LeaderStatus, 'name'> {
+    const isNew = this.#deps.clock.monotonic() < this.#ballot.openedAtMs + VOTE_MS + RESPONSE_MS
+    return { isLeader: this.isLeader, isNew, isInMinority: this.#isInMinority }
   }
 
   /** Aborts when this member stops leading. It is already aborted if this member does not lead. */

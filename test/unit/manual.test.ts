@@ -5,10 +5,11 @@ import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { adminHandler } from '../../lib/admin/index.js'
+import { resolve } from '../../lib/base/options.js'
 import { WARNINGS } from '../../lib/base/warnings.js'
 import { RECORDS } from '../../lib/cluster/cluster-log.js'
 import { resolveClusterOptions } from '../../lib/cluster/cluster-options.js'
-import { BACKUP_TIME_DEFAULTS } from '../../lib/cluster/sessions-options.js'
+import { TIME_RULES } from '../../lib/cluster/sessions-options.js'
 import { resolveRebalance } from '../../lib/http/balance/options.js'
 import session from '../../lib/http/express-session.js'
 import { clusterSession, type RouteCookieOptions } from '../../lib/http/index.js'
@@ -307,7 +308,7 @@ test('the manual has the defaults of createCluster', t => {
   const { channel, replication, sessions, limit, users, quorum = 0 } = resolveClusterOptions({}, 'node')
   const { interceptors: _interceptors, security: _security, ...plain } = channel
   const { rules: _rules, ...tuning } = replication
-  const spread = { ...sessions, ...limit, ...PLACEMENT_DEFAULTS, ...BACKUP_TIME_DEFAULTS, quorum }
+  const spread = { ...sessions, ...limit, ...PLACEMENT_DEFAULTS, ...resolve(TIME_RULES, {}), quorum }
   const all = defaults({ ...plain, replication: tuning, sessions: spread, users, rebalance: resolveRebalance({}) })
   const table = documented(CLUSTER)
   const others = [

@@ -1,4 +1,4 @@
-import { deriveFromCluster } from '../../base/eager-start.js'
+import { derive } from '../../base/eager-start.js'
 import { isTemporary } from '../../sessions/session/temporary.js'
 import { startFailed } from '../requests/admit/after-start.js'
 import { carriersOf, FetchCarrier, responseOf } from '../requests/carriers/fetch-carrier.js'
@@ -90,7 +90,7 @@ export function lazyGate(options: FetchSessionOptions): () => Promise<SessionGat
   }
   // A build loads the module too, and must neither join the group nor need the secrets.
   checkSessionOptions(options)
-  return deriveFromCluster<SessionHost, SessionGate<Request>>(options.cluster, cluster => {
+  return derive<SessionHost, SessionGate<Request>>(options.cluster, cluster => {
     checkSecrets(options)
     return new SessionGate({ ...options, cluster })
   })

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { parseSetCookie } from 'cookie'
-import { derive } from '../../base/collections/lazy.js'
+import { derive } from '../../base/eager-start.js'
 import {
   InvalidOptionError,
   InvalidStateError,

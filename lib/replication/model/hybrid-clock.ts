@@ -2,10 +2,7 @@ import type { MemberId } from '../../channel/membership/member.js'
 import type { AccessStamp, Stamp } from './stamp.js'
 
 /** A time of the hybrid clock: milliseconds of the group's clock, and a counter below 65,536. */
-export interface HybridTime {
-  readonly wallMs: number
-  readonly counter: number
-}
+export type HybridTime = Pick<Stamp, 'wallMs' | 'counter'>
 
 /** A stamp can be at most this far ahead of this member's group time, in milliseconds. */
 export const MAX_AHEAD_MS = 10_000

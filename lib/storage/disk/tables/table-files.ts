@@ -15,8 +15,6 @@ const READ_BYTES = 131_072
 /** How often the files are listed again, because another process has replaced some meanwhile. */
 const LISTINGS_MAX = 8
 
-type FileEnding = typeof SNAPSHOT | typeof UNFINISHED | ''
-
 /** A file that is open for reading. Another process may remove it meanwhile without harm. */
 export interface OpenFile {
   readonly name: string
@@ -37,7 +35,7 @@ export class TableFiles {
   }
 
   /** The size of the files with this ending, or of all. */
-  bytes(ending: FileEnding = ''): number {
+  bytes(ending = ''): number {
     return this.#sizes(ending).reduce((sum, size) => sum + size, 0)
   }
 
@@ -48,7 +46,7 @@ export class TableFiles {
   }
 
   /** Removes the files with this ending, or all. Returns whether there was a file. Snapshots go first, because they have the oldest values. */
-  remove(ending: FileEnding = ''): boolean {
+  remove(ending = ''): boolean {
     const names = this.#names(ending).sort((a, b) => Number(b.endsWith(SNAPSHOT)) - Number(a.endsWith(SNAPSHOT)))
     for (const name of names) this.journals.remove(name)
     if (names.length > 0) this.journals.syncNow()
@@ -112,11 +110,11 @@ export class TableFiles {
     return path.join(this.journals.path, name)
   }
 
-  #sizes(ending: FileEnding): number[] {
+  #sizes(ending: string): number[] {
     return this.#names(ending).map(name => this.journals.fs.stat(this.#pathOf(name))?.size ?? 0)
   }
 
-  #names(ending: FileEnding = ''): string[] {
+  #names(ending = ''): string[] {
     return namesIn(this.journals.fs, this.journals.path).filter(name => FILE_NAME.test(name) && name.endsWith(ending))
   }
 }

@@ -203,9 +203,8 @@ export class TableOnDisk implements StoredTable {
 
   #checkRoom(): void {
     const { isInMemory } = this.#share
-    if (!this.#isRead) return
-    this.#share.check()
-    if (!isInMemory) return
+    if (this.#isRead) this.#share.check()
+    if (!this.#isRead || !isInMemory) return
     this.#isBehind = true
     // The other processes must append to their journals again before a snapshot begins.
     this.#workAtMs = Math.max(this.#workAtMs, this.#deps.clock.monotonic() + 2 * CHECK_MS)

@@ -11,10 +11,9 @@ const MEASURE = { ms: 900, share: 1 / 64 }
  * How much of the spared room must stay free for each purpose. Caches give way first, and a store refuses a `set` while its journal still
  * has room for those under way. A snapshot may borrow some, because it frees the files that it replaces.
  */
-const LEVELS: Readonly<Record<RoomPurpose, number>> = { cache: 1.5, set: 1.25, journal: 1, loan: 0.5 }
-
+const LEVELS = { cache: 1.5, set: 1.25, journal: 1, loan: 0.5 } as const
 /** What a table needs room for. */
-export type RoomPurpose = 'cache' | 'set' | 'journal' | 'loan'
+export type RoomPurpose = keyof typeof LEVELS
 
 /** The error for a write that would take the room of the sessions. */
 export const NO_ROOM: Error = Object.assign(new Error('the sessions need the rest of the volume'), { code: 'ENOSPC' })
