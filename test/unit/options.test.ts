@@ -209,7 +209,10 @@ test('resolved options can be resolved again, also without the other blocks', t 
 const wrongClusters: readonly (readonly [options: unknown, message: RegExp])[] = [
   [null, /^Option options must be an object; got null$/],
   ['node1', /^Option options must be an object; got "node1"$/],
-  [{ session: {} }, /^Option session must be .*\(name, group, .*sessions, users, .*codec, runtime\); got "session"$/],
+  [
+    { session: {} },
+    /^Option session must be .*\(name, group, .*sessions, users, .*codec, runtime\), or be removed; got "session"$/,
+  ],
   [{ rebalance: { how: 'force' } }, /^Option rebalance\.how must be one of 'cookie', 'redirect'; got "force"$/],
   [
     { rebalance: {}, sessions: { manager: 'backup' } },

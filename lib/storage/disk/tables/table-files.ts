@@ -45,7 +45,7 @@ export class TableFiles {
     return [...further, ...this.#sizes(UNFINISHED)].reduce((sum, size) => sum + size, 0)
   }
 
-  /** Removes the files with this ending, or all. Returns whether there was a file. Snapshots go first, because they have the oldest values. */
+  /** Removes those files, and returns whether there was one. Snapshots go first, because they have the oldest values. */
   remove(ending = ''): boolean {
     const names = this.#names(ending).sort((a, b) => Number(b.endsWith(SNAPSHOT)) - Number(a.endsWith(SNAPSHOT)))
     for (const name of names) this.journals.remove(name)
