@@ -357,7 +357,7 @@ test.serial('the doctor reports a server with another version of the protocol', 
   t.deepEqual(verdict.causes, ['version'])
   t.regex(
     verdict.firstLine,
-    /another version of the protocol \(speaking 7 to 8; here 3 to 4\)\. Install the same release/,
+    /another version of the protocol \(speaking 7 to 8; here 4 to 4\)\. Install the same release/,
   )
 })
 
