@@ -1,7 +1,7 @@
 import { type Runtime, Session } from 'node:inspector'
 
 /** Their items are data, not tables. */
-const COLLECTION = /^(Map|Set|Array|KeyTable|HashIndex|RecordArena|QueueMap|ShardedMap|BucketedMap|LRUCache)$/
+const COLLECTION = /^(Map|Set|Array|KeyTable|HashIndex|RecordArena|QueueMap|BucketedMap|LRUCache)$/
 
 /**
  * The size of each collection that can be reached from `root`, by its path. It also follows private fields, so it finds tables that no
@@ -16,6 +16,11 @@ export function collectionSizes(root: object, skipped: RegExp): Map<string, numb
   for (const [path, object] of queue) {
     const name = object.constructor?.name ?? ''
     if (skipped.test(name) || ArrayBuffer.isView(object)) continue
+    if (name === 'ShardedMap') {
+      const [[, shards]] = privateFields(inspector, object) as [[string, Map<string, unknown>[]]]
+      sizes.set(path, shards.flatMap(shard => [...shard.keys()]).length)
+      continue
+    }
     if (COLLECTION.test(name)) {
       const { size, blocks, length } = object as Record<string, number>
       sizes.set(path, size ?? blocks ?? length!)
