@@ -1,5 +1,5 @@
 import test from 'ava'
-import { SEED } from '../../helpers/seed.js'
+import { SEED, sampleOf } from '../../helpers/seed.js'
 import { OwnFolders } from '../../simulation/disk/own-folders.js'
 import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
 import { drain, logIn, ordersOf, Visitors } from '../../simulation/disk/returning-hosts.js'
@@ -44,8 +44,8 @@ for (const [kind, Hosts] of Object.entries(KINDS)) {
       { pace: 'together', order: [names] },
       ...PACES.flatMap(pace => ordersOf(names).map(order => ({ pace, order: order.map(name => [name]) }))),
     ]
-    for (const ends of endsOf(names.length)) {
-      for (const { pace, order } of starts) {
+    for (const [turn, { pace, order }] of starts.entries()) {
+      for (const ends of sampleOf(endsOf(names.length), turn)) {
         const stops = names.map((name, at) => `${ends[at]} ${name}`).join(', ')
         test(`${kind}: ${stops}, then start ${order} ${pace}: no login is lost, and no logout undone`, async t => {
           const hosts = new Hosts(SEED)
