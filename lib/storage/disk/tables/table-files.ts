@@ -9,6 +9,7 @@ import type { Job } from './job-runner.js'
 
 const SNAPSHOT = '.snapshot'
 const UNFINISHED = '.unfinished'
+type Ending = '' | typeof SNAPSHOT | typeof UNFINISHED
 const FILE_NAME = /^[\da-f]{16}\.(snapshot|unfinished|open|sealed)$/
 /** So many bytes are read in one turn of the event loop, unless an entry is larger. */
 const READ_BYTES = 131_072
@@ -35,7 +36,7 @@ export class TableFiles {
   }
 
   /** The size of the files with this ending, or of all. */
-  bytes(ending = ''): number {
+  bytes(ending: Ending = ''): number {
     return this.#sizes(ending).reduce((sum, size) => sum + size, 0)
   }
 
@@ -46,7 +47,7 @@ export class TableFiles {
   }
 
   /** Removes those files, and returns whether there was one. Snapshots go first, because they have the oldest values. */
-  remove(ending = ''): boolean {
+  remove(ending: Ending = ''): boolean {
     const names = this.#names(ending).sort((a, b) => Number(b.endsWith(SNAPSHOT)) - Number(a.endsWith(SNAPSHOT)))
     for (const name of names) this.journals.remove(name)
     if (names.length > 0) this.journals.syncNow()
@@ -110,11 +111,11 @@ export class TableFiles {
     return path.join(this.journals.path, name)
   }
 
-  #sizes(ending: string): number[] {
+  #sizes(ending: Ending): number[] {
     return this.#names(ending).map(name => this.journals.fs.stat(this.#pathOf(name))?.size ?? 0)
   }
 
-  #names(ending = ''): string[] {
+  #names(ending: Ending = ''): string[] {
     return namesIn(this.journals.fs, this.journals.path).filter(name => FILE_NAME.test(name) && name.endsWith(ending))
   }
 }
