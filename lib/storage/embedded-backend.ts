@@ -19,7 +19,7 @@ import { AbsentIds } from '../sessions/contract/absent-ids.js'
 import { ignoringArrivals } from '../sessions/contract/change-listeners.js'
 import type { CompositeStore } from '../sessions/contract/composite-store.js'
 import { isOfPartition } from '../sessions/contract/partition-mark.js'
-import type { BackendContext, SessionBackend, SessionState } from '../sessions/contract/session-backend.js'
+import type { BackendContext, SessionBackend, SessionState, WriteWait } from '../sessions/contract/session-backend.js'
 import { idIn, PUBLIC_ID } from '../sessions/session/session.js'
 import { CompositeFreshness } from './composite-freshness.js'
 import { EmbeddedTopology } from './embedded-topology.js'
@@ -143,21 +143,37 @@ export class EmbeddedBackend implements SessionBackend {
     return this.#isClosed || (await this.#split.mayBeSplit())
   }
 
-  load(id: string, seen: readonly Dot[], isPeek = false): Promise<SessionState> | undefined {
-    return this.#load(id, seen, isPeek, LOADS_MAX)
+  load(
+    id: string,
+    seen: readonly Dot[],
+    isPeek = false,
+    _isUncached?: boolean,
+    wait?: WriteWait,
+  ): Promise<SessionState> | undefined {
+    return this.#load(id, seen, isPeek, wait !== undefined && wait.catchUpMs === undefined, LOADS_MAX)
   }
 
-  #load(id: string, seen: readonly Dot[], isPeek: boolean, loadsLeft: number): Promise<SessionState> | undefined {
+  readonly #isOutOfReach = ({ origin }: Dot): boolean =>
+    this.#replicated.replica.isOutOfReach(origin, id => isOpeningOf(id, origin))
+
+  /** `isStrict`: the load fails rather than going on without a write whose writer is out of reach. */
+  #load(
+    id: string,
+    seen: readonly Dot[],
+    isPeek: boolean,
+    isStrict: boolean,
+    loadsLeft: number,
+  ): Promise<SessionState> | undefined {
     const { keyOf } = this.#deps
     const store = this.topology.storeOf(keyOf(id))
     if (store === undefined) return undefined
     const own = writesTo(store.partitionOf(id), seen)
     // A pause that is noticed only after the load would make the new record count as old.
     const { epoch } = this.freshness
-    return store.load(id, own, isPeek)?.then(outcome => {
+    return store.load(id, own, isPeek, isStrict ? this.#isOutOfReach : undefined)?.then(outcome => {
       if (this.freshness.epoch === epoch) return this.#absent.loaded(id, outcome, keyOf(id))
       // The process was paused meanwhile, so the response may be old.
-      return loadsLeft > 1 ? (this.#load(id, seen, isPeek, loadsLeft - 1) ?? this.stateOf(id)) : 'unavailable'
+      return loadsLeft > 1 ? (this.#load(id, seen, isPeek, isStrict, loadsLeft - 1) ?? this.stateOf(id)) : 'unavailable'
     })
   }
 

@@ -74,6 +74,18 @@ export const frontEnds: readonly FrontEnd[] = [
   ),
 ]
 
+/** Those that set helper cookies. The stores need `routeCookie` for that. */
+export const frontEndsWithHelperCookies: readonly FrontEnd[] = [
+  ...frontEnds.slice(0, -libraries.length),
+  ...libraries.map(
+    (library): FrontEnd => ({
+      name: `${library.name} with routeCookie`,
+      breaks: library.name === 'express-session',
+      serve: (t, cluster) => library.serve(t, cluster, (url, bag) => handle(url, bag), {}, {}, { cluster }),
+    }),
+  ),
+]
+
 /** Other session libraries cannot use the cookie of Tomcat. */
 export function frontEndsOf(cluster: Cluster): readonly FrontEnd[] {
   return routingOf(cluster) === 'tomcat' ? frontEnds.slice(0, adapters.length) : frontEnds

@@ -164,6 +164,10 @@ export class MemoryRecordStore implements ReplicatedStore {
     return this.linked && this.peers.some(peer => peer.origin === origin)
   }
 
+  isOutOfReach(): boolean {
+    return false
+  }
+
   mayArrive(origin: string): boolean {
     return this.present(origin)
   }

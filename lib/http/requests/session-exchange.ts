@@ -9,7 +9,7 @@ import { pausedTooOften, untilFresh } from './after-wait.js'
 import { principalIn } from './commit/derived-logins.js'
 import { hasChanges, RequestWrites } from './commit/request-writes.js'
 import { countStale, countUnavailable } from './request-outcomes.js'
-import { type OwnResponse, refusalOf, replaces, UNAVAILABLE } from './respond/refusal.js'
+import { type OwnResponse, refusalOf, replaces, UNAVAILABLE, UNCONFIRMED } from './respond/refusal.js'
 import { ResponseCookies } from './respond/response-cookies.js'
 import { type CookieWish, NONE, type SessionGate } from './session-gate.js'
 import type { RequestSession } from './use/request-session.js'
@@ -390,7 +390,8 @@ export class SessionExchange<R> implements RunningUse {
 
   /** What must replace the application's response with this status, because a change was dropped. Later changes are dropped too. */
   refusal(status: number): OwnResponse | undefined {
-    const refusal = this.writes.isLost ? UNAVAILABLE : this.#refusal
+    const { isLost, isUnconfirmed } = this.writes
+    const refusal = isLost ? UNAVAILABLE : (this.#refusal ?? (isUnconfirmed ? UNCONFIRMED : undefined))
     if (refusal === undefined) return undefined
     if (refusal.status === 503 && !this.#isRefusalCounted) {
       this.#isRefusalCounted = true

@@ -6,6 +6,7 @@ import type { WriteOptions } from '../../replication/model/record-store.js'
 import type { StoredReceipt } from '../../replication/stored-writes.js'
 import type { AckLatency } from './ack-latency.js'
 import { type CommitOptions, checkOverride, type DeltaManagerOptions } from './delta-manager-options.js'
+import { temporary } from './temporary.js'
 
 /** How writes are acknowledged by default. */
 export type ReceiptOptions = Pick<Required<DeltaManagerOptions>, 'ack' | 'copies' | 'ackTimeoutMs' | 'onShortfall'>
@@ -164,7 +165,7 @@ export class PendingReceipt<Subject> implements Required<WriteOptions> {
         if (!this.#isLost && receipts.isGood(receipt)) return resolve(receipt)
         // A caller that ignores the promise gets the event `shortfall`. The rejection must not end the process.
         promise.catch(() => {})
-        reject(this.#isLost ? new SessionUnavailableError() : new SendError(receipt.faulty))
+        reject(this.#isLost ? new SessionUnavailableError() : temporary(new SendError(receipt.faulty)))
       }
       this.#waiting = waiting
     })

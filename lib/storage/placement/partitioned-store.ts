@@ -46,6 +46,8 @@ import { ALL_PLACEMENT_RULES, type PlacementRules } from './rules.js'
 const LOST_MAX = 10_000
 const REASONS_MAX = 10_000
 
+type IsExpected = (write: Dot) => boolean
+
 /** What the store needs from outside. */
 export interface PartitionedStoreDeps {
   readonly clock: Clock
@@ -184,18 +186,20 @@ export class PartitionedStore implements RecordStore {
 
   /**
    * Brings a record here. `all`: writes that the client knows of. Undefined if there is nothing to wait for, because
-   * this member owns the partition and has these writes. `isPeek`: it does not count as an access.
+   * this member owns the partition and has these writes. `isPeek`: it does not count as an access. `isExpected`: whether a write
+   * that no owner has may still arrive, so that the load must not go on without it.
    */
-  load(id: string, all: readonly Dot[], isPeek = false): Promise<LoadOutcome> | undefined {
+  load(id: string, all: readonly Dot[], isPeek = false, isExpected?: IsExpected): Promise<LoadOutcome> | undefined {
     const seen = this.#lost.size === 0 ? all : all.filter(dot => !this.#lost.has(dotText(dot)))
     const partition = this.partitionOf(id)
     const copy = this.copyWith(partition, seen)
-    if (copy === undefined) return this.#load(partition, id, seen, isPeek)
+    if (copy === undefined) return this.#load(partition, id, seen, isPeek, isExpected)
     const key = this.#deps.keyOf(id)
     if (key !== undefined && copy.replica.has(key)) return undefined
     // A member with all partitions believes its own copy, as it does without any.
     const isBelieved = this.#deps.place.holdsAll === true && this.#deps.start?.isInDoubt() !== true
-    if ((seen.length === 0 || this.#hasExpired(id)) && !isBelieved) return this.#load(partition, id, seen, isPeek)
+    if ((seen.length === 0 || this.#hasExpired(id)) && !isBelieved)
+      return this.#load(partition, id, seen, isPeek, isExpected)
     // It has ended, because this copy has everything that the client has seen.
     if (key !== undefined) this.#nearCache.forget(partition, key)
     return undefined
@@ -329,12 +333,19 @@ export class PartitionedStore implements RecordStore {
     this.#rpc.close()
   }
 
-  async #load(partition: number, id: string, seen: readonly Dot[], isPeek: boolean): Promise<LoadOutcome> {
+  async #load(
+    partition: number,
+    id: string,
+    seen: readonly Dot[],
+    isPeek: boolean,
+    isExpected?: IsExpected,
+  ): Promise<LoadOutcome> {
     const loaded = await this.#loader.load(partition, id, seen, isPeek)
     if (loaded.kind === 'lost') {
+      if (isExpected !== undefined && loaded.writes.some(isExpected)) return 'busy'
       const lost = loaded.writes.map(dotText)
       const rest = seen.filter(dot => !lost.includes(dotText(dot)))
-      const outcome = await this.load(id, rest, isPeek)
+      const outcome = await this.load(id, rest, isPeek, isExpected)
       if (outcome === 'busy') return outcome
       for (const name of lost) this.#lost.set(name, true)
       if (outcome === 'gone' || outcome === 'none') return outcome

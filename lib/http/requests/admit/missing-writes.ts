@@ -7,7 +7,8 @@ const COMING_MS = 5_000
 
 /**
  * What a request does if this member lacks a write of its client. A write whose writer is in the group will arrive, so the request
- * waits for it, and is refused rather than served without it. Any other write may be lost, so the request goes on after a short wait.
+ * waits for it, and is refused rather than served without it. If the writer is out of reach, the request is refused after a short wait,
+ * because its next change would erase that write. Any other write may be lost, so the request goes on after a short wait.
  */
 export class MissingWrites {
   readonly #sessions: DeltaManager
@@ -23,12 +24,22 @@ export class MissingWrites {
   waitFor(token: string, client: WaitingClient): Promise<unknown> | undefined {
     if (this.#catchUpMs === 0) return undefined
     const goesOn = (overdueMs: number): boolean =>
-      overdueMs < COMING_MS - CATCH_UP_MS && !client.isGone && this.refuses(token)
+      overdueMs < COMING_MS - CATCH_UP_MS && !client.isGone && this.#isComing(token)
     return this.#sessions.whenCaughtUp(token, this.#catchUpMs, goesOn)
   }
 
-  /** Whether a request must not be served, because this write is still on its way. */
+  /** Whether this write is not here, and is expected to arrive. With `catchUpMs`, nobody waits for a writer that is out of reach. */
+  isExpected(token: string): boolean {
+    const whereabouts = this.#sessions.whereabouts(token)
+    return whereabouts === 'coming' || (whereabouts === 'out of reach' && this.#catchUpMs === undefined)
+  }
+
+  /** Whether a request must not be served without this write. */
   refuses(token: string): boolean {
+    return this.#catchUpMs === undefined && this.isExpected(token)
+  }
+
+  #isComing(token: string): boolean {
     return this.#catchUpMs === undefined && this.#sessions.whereabouts(token) === 'coming'
   }
 }

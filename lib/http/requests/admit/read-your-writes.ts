@@ -113,10 +113,8 @@ export class ReadYourWrites {
       // Check the signature only now: if all writes are here, nobody waits, and it does not matter who made the cookie.
       const { lacking, refused } = unseen ?? ALL_SEEN
       if (tokens !== undefined && this.cookie.isOurs(value)) {
-        // If the write of an old cookie is lost, every request would wait for it. So wait only if it is on its way.
-        const awaited = isAlone
-          ? tokens
-          : tokens.filter(token => this.#sessions.manager.whereabouts(token) === 'coming')
+        // If the write of an old cookie is lost, every request would wait for it. So wait only if it is expected.
+        const awaited = isAlone ? tokens : tokens.filter(token => this.#missing.isExpected(token))
         unseen = { lacking: [...lacking, ...awaited.map(token => ({ token, seat }))], refused }
         continue
       }
@@ -147,7 +145,7 @@ export class ReadYourWrites {
    * The changes of the client's cookies after a request. `written`: tokens of its own writes. Refused cookies are
    * deleted. `id`: the session id that the client has sent.
    *
-   * A missing write stays in its cookie as long as its writer is in the group, because it will arrive. Otherwise it may
+   * A missing write stays in its cookie as long as it is expected to arrive. Otherwise it may
    * be lost; this request sees that in `stale`, and the next one does not wait again.
    */
   after(
@@ -196,7 +194,7 @@ export class ReadYourWrites {
     const changes: SeenChange[] = []
     this.cookie.names.forEach((name, seat) => {
       const named = lacking.filter(write => write.seat === seat).map(({ token }) => token)
-      const left = named.filter(token => this.#sessions.manager.whereabouts(token) !== 'missing')
+      const left = named.filter(token => this.#isHere(token) || this.#missing.isExpected(token))
       if (own.includes(seat)) {
         const missed = left.filter(token => !this.#isHere(token))
         changes.push({ name, value: this.cookie.value([...missed, ...written]) })

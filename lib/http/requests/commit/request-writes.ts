@@ -1,4 +1,5 @@
 import { SessionOvertakenError } from '../../../base/errors.js'
+import { SendError } from '../../../channel/send-error.js'
 import type { SendReceipt } from '../../../channel/topic.js'
 import { callWhenFresh, runWhenFresh } from '../../../replication/repair/fresh-waits.js'
 import { isAtOnce } from '../../../sessions/session/receipts.js'
@@ -39,6 +40,7 @@ export class RequestWrites {
   /** Writes that were not acknowledged at once. Not a list, because the request of a WebSocket can write without end. */
   #receipts: Promise<unknown> | undefined
   #lostBy: unknown
+  #isUnconfirmed = false
   /** Logins and logouts that are not decided yet. The response waits, because its cookies depend on them. */
   #pending: readonly Promise<void>[] = NOTHING_PENDING
   /** Whether the request gave up waiting for this member to catch up. Its response does not wait for that again. */
@@ -63,6 +65,11 @@ export class RequestWrites {
     return this.#lostBy
   }
 
+  /** Whether too few members have acknowledged a write, with `onShortfall: 'throw'`. It is stored here, so its cookies still count. */
+  get isUnconfirmed(): boolean {
+    return this.#isUnconfirmed
+  }
+
   get isAwaitingReceipts(): boolean {
     return this.#receipts !== undefined
   }
@@ -83,7 +90,8 @@ export class RequestWrites {
     const receipt = afterLateWrite === undefined ? written : followedBy(written, afterLateWrite)
     this.awaitToo(
       receipt.catch(error => {
-        if (isTemporary(error)) this.#lostBy ??= error
+        if (error instanceof SendError) this.#isUnconfirmed = true
+        else if (isTemporary(error)) this.#lostBy ??= error
       }),
     )
     return receipt

@@ -70,7 +70,7 @@ export class SignOnGate {
   /** Whether the sign-on exists or may still arrive. */
   #isLive(text: string): boolean {
     const [id = '', token = ''] = text.split('~')
-    return this.users.signedOn(id) !== undefined || this.sessions.whereabouts(token) === 'coming'
+    return this.users.signedOn(id) !== undefined || this.missing.isExpected(token)
   }
 
   issue(id: string, session: Session, secure: boolean): string {
@@ -108,7 +108,7 @@ export class SignOnVisit {
   whenArrived(client: WaitingClient): Promise<boolean> | undefined {
     const { sessions, missing } = this.#gate
     const { sent } = this
-    if (sent === undefined || sessions.whereabouts(sent.token) !== 'coming') return undefined
+    if (sent === undefined || !missing.isExpected(sent.token)) return undefined
     this.#isLate = true
     return Promise.resolve(missing.waitFor(sent.token, client)).then(() => {
       this.#isLate = sessions.whereabouts(sent.token) !== 'here'

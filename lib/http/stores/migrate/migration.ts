@@ -1,6 +1,5 @@
 import { SessionUnavailableError } from '../../../base/errors.js'
 import { warn } from '../../../base/warnings.js'
-import { SendError } from '../../../channel/send-error.js'
 import { digestOf } from '../../../sessions/session/ids/history-table.js'
 import type { Session } from '../../../sessions/session/session.js'
 import { invalidationWrites } from '../../../sessions/session/session-invalidation.js'
@@ -133,7 +132,7 @@ export class Migration implements RunningMigration {
 
   /** Call it if the commit after {@link write} has failed. The old store must not keep a login or a value that was refused. */
   async undo(view: Session, error: unknown): Promise<void> {
-    if (isTemporary(error) || error instanceof SendError) return
+    if (isTemporary(error)) return
     await (view.key === undefined ? this.delete(view.id) : this.#writeStored(view.id)).catch(() => {})
   }
 
