@@ -182,7 +182,7 @@ export class EmbeddedBackend implements SessionBackend {
     const store = this.topology.storeOf(key)
     if (key === undefined || store === undefined) return false
     const partition = store.partitionOf(id)
-    return store.copyWith(partition, writesTo(partition, seen))?.replica.has(key) === true
+    return store.copyWith(partition, writesTo(partition, seen), key)?.replica.has(key) === true
   }
 
   peek(id: string): Promise<SessionState> | undefined {

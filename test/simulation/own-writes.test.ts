@@ -48,6 +48,10 @@ async function fromApp(shops: Shops, name: string, path: string, jar: Jar, meanw
   return response!
 }
 
+function idIn(jar: Jar): string {
+  return /^s%3A([^.]+)/.exec([...jar.values()].find(value => value.startsWith('s%3A'))!)![1]!
+}
+
 function healAfter({ group }: Shops, ms: number): () => Promise<void> {
   return async () => {
     await group.run(ms)
@@ -81,16 +85,20 @@ for (const api of WITH_COOKIES) {
     t.like(outcomesOf(shops.group.node('c').cluster.sessions), { unavailable: { missing_write: 1 }, stale: 0 })
   })
 
-  test(`${api}: the wait ends when the writer has gone`, async t => {
+  test(`${api}: the wait ends when the writer has vanished, and the refusal when it has ended`, async t => {
     const { shops, jar } = await withAnn(api, { ack: 'none' })
     shops.group.partition(['a'], ['b', 'c'])
     const written = await shops.request('a', WRITE, jar)
     await shops.group.run(2_000)
     const first = await timed(shops, 'c', READ, written.jar)
-    t.like(first, { status: 200, items: [], isStale: true })
+    t.like(first, { status: 503, jar: written.jar })
     t.true(first.tookMs > 400 && first.tookMs < 4_500, `${first.tookMs} ms`)
     const second = await timed(shops, 'c', READ, written.jar)
-    t.true(second.isStale === true && second.tookMs <= 350, `${second.tookMs} ms`)
+    t.true(second.status === 503 && second.tookMs >= 250 && second.tookMs <= 350, `${second.tookMs} ms`)
+    shops.group.crash('a')
+    shops.group.heal()
+    await shops.group.run(10_000)
+    t.like(await timed(shops, 'c', READ, written.jar), { status: 200, items: [], isStale: true })
   })
 
   test(`${api}: with an explicit catchUpMs, the request gets a stale session after that time`, async t => {
@@ -151,10 +159,24 @@ for (const api of APIS) {
     t.true((await fromApp(shops, 'a', WRITE, jar)).tookMs < 50)
   })
 
+  test(`${api}: with backup, it reads its write from an owner that lacks the one before`, async t => {
+    const { shops, jar } = await withAnn(api, { manager: 'backup', partitions: 4, backupCopies: 2 })
+    const { group } = shops
+    const id = idIn(jar)
+    const delay = (from: string, ms: number) =>
+      (group.network.link(group.host(from).address, group.host('c').address).clogMs = ms)
+    delay('a', 700)
+    delay('b', 50)
+    const { sessions } = group.node('a').cluster
+    void sessions.commit(sessions.find(id)!.set('jam', 1))
+    await group.run(10)
+    t.is((await fromApp(shops, 'b', WRITE, jar)).status, 200)
+    t.like(await fromApp(shops, 'c', READ, jar), { status: 200, items: ['milk'] })
+  })
+
   test(`${api}: with backup, its write does not wait for a member that does not store the session`, async t => {
     const { shops, jar } = await withAnn(api, { manager: 'backup' })
-    const id = /^s%3A([^.]+)/.exec([...jar.values()].find(value => value.startsWith('s%3A'))!)![1]!
-    const owners = shops.group.node('a').cluster.holders(id)
+    const owners = shops.group.node('a').cluster.holders(idIn(jar))
     shops.group.pause(['a', 'b', 'c'].find(name => !owners.includes(name))!)
     t.true((await fromApp(shops, owners[0]!, WRITE, jar)).tookMs < 50)
   })

@@ -133,7 +133,7 @@ export class Loader {
     if (copy.topic.isSilent || copy.isRestoring) return { kind: 'later' }
     // An incomplete copy may lack the end of a record, so it never sends one. Nor does one that is catching up.
     if (!copy.isComplete) return { kind: key !== undefined && copy.replica.has(key) ? 'later' : 'elsewhere' }
-    if (!copy.freshness.fresh || copy.isBehind) return { kind: 'later' }
+    if (!copy.freshness.fresh || copy.isBehind || copy.lags(key)) return { kind: 'later' }
     const isInDoubt = (): boolean => this.#partitions.isInDoubt(partition, seen)
     const missing = rules.seen ? seen.filter(dot => !copy.covers([dot])) : []
     if (missing.length > 0) return isInDoubt() ? { kind: 'later' } : { kind: 'lacks', missing }

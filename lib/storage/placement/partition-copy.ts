@@ -1,6 +1,7 @@
 import type { DisappearedReason } from '../../channel/membership/member-table-types.js'
 import type { Topic, TopicListener } from '../../channel/topic.js'
 import type { ReplicaOptionsInput } from '../../replication/model/options.js'
+import type { RecordKey } from '../../replication/model/record-key.js'
 import type { RecordChange } from '../../replication/model/record-store.js'
 import type { Dot } from '../../replication/model/stamp.js'
 import type { RecordPersistence } from '../../replication/record-persistence.js'
@@ -10,6 +11,7 @@ import { ReplicaScope, type ScopeStats } from '../../replication/replica-scope.j
 import type { SharedEnvironment } from '../../replication/topic-environment.js'
 import { type Fellow, PartitionTopic } from './partition-topic.js'
 import { SyncTargets } from './sync-targets.js'
+import { UnmergedWrites } from './unmerged-writes.js'
 
 interface CopyDeps extends SharedEnvironment {
   /** The topic that all partitions share. */
@@ -31,6 +33,7 @@ export class PartitionCopy {
   /** Set while this member asks others whether it may close the copy. */
   closing: object | undefined
   readonly #targets: SyncTargets
+  readonly #unmerged: UnmergedWrites
   readonly #completed: () => void
   #isComplete = false
   #isRechecking = false
@@ -41,12 +44,17 @@ export class PartitionCopy {
     this.openedAtMs = openedAtMs
     this.isRestored = deps.isRestored
     this.#persistence = deps.persistence
+    this.#unmerged = new UnmergedWrites(deps.clock)
     this.topic = new PartitionTopic(deps.topic, partition, openedAtMs)
     const openTopic = (listener: TopicListener): Topic => this.topic.opened(listener)
     this.#scope = new ReplicaScope({ ...deps, openTopic, isPartition: true }, deps.replication, {
       onChange: change => deps.changed(change),
       onReady: () => this.#checkComplete(),
-      onTick: () => this.#checkComplete(),
+      onDeferred: delta => this.#unmerged.add(delta),
+      onTick: () => {
+        this.#unmerged.forgetOld()
+        this.#checkComplete()
+      },
     })
     this.#targets = new SyncTargets(deps.clock, this.replica)
     this.#completed = () => deps.completed()
@@ -124,6 +132,11 @@ export class PartitionCopy {
     if (this.closing !== closing) return
     this.closing = undefined
     this.topic.isSilent = false
+  }
+
+  /** Whether a write to this record has arrived that is not merged yet. Other owners may have confirmed it already. */
+  lags(key: RecordKey | undefined): boolean {
+    return key !== undefined && this.#unmerged.lacks(key, this.replica)
   }
 
   /** Whether the copy has all these writes. */

@@ -192,9 +192,9 @@ export class PartitionedStore implements RecordStore {
   load(id: string, all: readonly Dot[], isPeek = false, isExpected?: IsExpected): Promise<LoadOutcome> | undefined {
     const seen = this.#lost.size === 0 ? all : all.filter(dot => !this.#lost.has(dotText(dot)))
     const partition = this.partitionOf(id)
-    const copy = this.copyWith(partition, seen)
-    if (copy === undefined) return this.#load(partition, id, seen, isPeek, isExpected)
     const key = this.#deps.keyOf(id)
+    const copy = this.copyWith(partition, seen, key)
+    if (copy === undefined) return this.#load(partition, id, seen, isPeek, isExpected)
     if (key !== undefined && copy.replica.has(key)) return undefined
     // A member with all partitions believes its own copy, as it does without any.
     const isBelieved = this.#deps.place.holdsAll === true && this.#deps.start?.isInDoubt() !== true
@@ -205,10 +205,10 @@ export class PartitionedStore implements RecordStore {
     return undefined
   }
 
-  /** This member's copy of a partition, if it is in sync and has these writes. */
-  copyWith(partition: number, seen: readonly Dot[]): PartitionCopy | undefined {
+  /** This member's copy of a partition, if it is in sync, has these writes, and knows of no missing write to the record. */
+  copyWith(partition: number, seen: readonly Dot[], key: RecordKey | undefined): PartitionCopy | undefined {
     const copy = this.partitions.copies.get(partition)
-    return copy?.serves === true && !copy.isBehind && copy.covers(seen) ? copy : undefined
+    return copy?.serves === true && !copy.isBehind && copy.covers(seen) && !copy.lags(key) ? copy : undefined
   }
 
   /**
