@@ -1,7 +1,6 @@
 /**
  * Replaces the three servers of a site with `backup` again and again without a pause, so that partitions move all the time:
  * `replacements.js [COUNT]`. Meanwhile, browsers and API clients log in, write and log out on changing servers. Each response is checked.
- * Only an API client can miss its last write, on a member that has just taken over the partition; see the manual's guarantees.
  */
 import assert from 'node:assert/strict'
 import { Agent } from 'node:http'
@@ -19,7 +18,7 @@ const BATCHES = Array.from({ length: 20 }, (_, batch) => Array.from({ length: 10
 
 const pods = new Pods()
 const agent = new Agent({ keepAlive: true })
-const counts = { responses: 0, logouts: 0, missedWrites: 0 }
+const counts = { responses: 0, logouts: 0 }
 const faults: string[] = []
 let isReplacing = true
 
@@ -54,10 +53,7 @@ class Client {
     await this.#expect('user', this.#name)
     for (let visit = 1; visit <= writes; visit++) {
       await delay(PAUSE_MS)
-      const older = this.#isBrowser || visit === 1 ? undefined : `visit ${visit - 1}`
-      if ((await this.#expect('', `visit ${visit}`, older)) !== older) continue
-      counts.missedWrites++
-      break
+      await this.#expect('', `visit ${visit}`)
     }
     const copy = this.#jar.get('connect.sid')!
     await this.#expect('logout', 'done')
@@ -70,7 +66,7 @@ class Client {
         throw new Error(`${name} responds to a logged-out cookie with ${status} ${text}`)
   }
 
-  async #expect(path: string, expected: string, allowed?: string): Promise<string> {
+  async #expect(path: string, expected: string): Promise<void> {
     const [name, url] = [...pods.ready][this.#turn++ % pods.ready.size]!
     const cookie = [...this.#jar.values()].join('; ')
     const startMs = performance.now()
@@ -82,12 +78,11 @@ class Client {
       else if (this.#isBrowser || key === 'connect.sid') this.#jar.set(key, pair)
     }
     const timing = `${Math.round(performance.now() - startMs)} ms on ${name}`
-    if (status !== 200 || (text !== expected && text !== allowed)) {
+    if (status !== 200 || text !== expected) {
       const times = `It took ${timing}, and the request before it ${this.#previous}`
       throw new Error(`${this.#name} expects "${expected}" for /${path}, but gets ${status} ${text}. ${times}`)
     }
     this.#previous = timing
-    return text
   }
 }
 
@@ -114,6 +109,5 @@ for (const ids of BATCHES) idle += await oldest().ask('count', ids)
 console.log(`${REPLACEMENTS} replacements, ${faults.length} faults`, counts)
 const losses = pods.warnings.filter(text => /DATA_LOST|without a graceful/.test(text))
 assert.deepEqual({ faults: faults.slice(0, 20), idle, losses }, { faults: [], idle: BATCHES.flat().length, losses: [] })
-assert(counts.missedWrites < counts.responses / 2_000, 'API clients miss writes outside the moment of a takeover')
 assert(counts.logouts > CLIENTS, 'The clients have hardly run')
 process.exit()

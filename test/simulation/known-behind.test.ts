@@ -25,26 +25,28 @@ for (const api of ['middleware', 'store with routeCookie'] as const) {
     t.like(await shops.request('c', '/read', jar), { user: 'ann' })
   })
 
-  test(`${api}: a server that lacks a logout refuses its client for a minute`, async t => {
+  test(`${api}: a server that lacks a logout refuses its client, after a minute only if another cookie names the write`, async t => {
     const shops = await three(api)
     const login = await shops.request('c', '/login/ann/plain')
     await shops.group.run(100)
     shops.group.partition(['a', 'b'], ['c'])
     const { jar } = await shops.request('a', '/logout', login.jar)
     await shops.group.run(58_000)
-    t.is((await shops.request('c', '/read', jar)).status, 503)
+    const decisive = new Map([...jar].filter(([name]) => !/^tribeline_seen(\.\d)?$/.test(name)))
+    t.is((await shops.request('c', '/read', decisive)).status, 503)
     await shops.group.run(2_000)
-    t.is((await shops.request('c', '/read', jar)).status, 200)
+    t.is((await shops.request('c', '/read', decisive)).status, 200)
+    t.is((await shops.request('c', '/read', jar)).status, 503)
   })
 
-  test(`${api}: another missing write makes the session stale once its writer has gone`, async t => {
+  test(`${api}: a server that lacks another write refuses its client while the writer is out of reach`, async t => {
     const shops = await three(api)
     const login = await shops.request('a', '/login/ann/plain')
     await shops.group.run(100)
     shops.group.partition(['a', 'b'], ['c'])
     const { jar } = await shops.request('a', '/write/tea/small', login.jar)
     await shops.group.run(6_000)
-    t.like(await shops.request('c', '/read', jar), { user: 'ann', isStale: true })
+    t.like(await shops.request('c', '/read', jar), { status: 503, jar })
   })
 }
 

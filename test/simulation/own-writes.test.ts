@@ -95,9 +95,9 @@ for (const api of WITH_COOKIES) {
     t.true(first.tookMs > 400 && first.tookMs < 4_500, `${first.tookMs} ms`)
     const second = await timed(shops, 'c', READ, written.jar)
     t.true(second.status === 503 && second.tookMs >= 250 && second.tookMs <= 350, `${second.tookMs} ms`)
-    shops.group.crash('a')
+    shops.group.crash('a', { powerLoss: true })
     shops.group.heal()
-    await shops.group.run(10_000)
+    await shops.group.started('a')
     t.like(await timed(shops, 'c', READ, written.jar), { status: 200, items: [], isStale: true })
   })
 

@@ -57,7 +57,7 @@ test('read-your-writes holds if a write overtakes the response that deletes the 
   shops.group.partition(['a', 'b'], ['c'])
   const jar = new Map((await shops.request('a', '/write/tea/small', before)).jar)
   jar.delete('tribeline_seen')
-  t.like(await shops.request('c', '/read', jar), { user: 'ann', isStale: true })
+  t.like(await shops.request('c', '/read', jar), { status: 503 })
 })
 
 test('a seat and its spare are not deleted at the same time', async t => {

@@ -75,8 +75,8 @@ export interface SessionOptions<R> extends Omit<CommitOptions, 'storeEmpty'>, At
    * How many milliseconds a request waits for the client's last write or sign-on, if this member does not have it yet:
    * 0 to 60,000, exact to a tenth of a second. After that, the handler runs and `req.session.stale` is true.
    *
-   * By default, a request waits up to 5 s and then gets status 503. If the member that wrote has left the group, the
-   * write may be lost. Then one request waits 250 ms for it, and is stale.
+   * By default, a request waits up to 5 s and then gets status 503. If the member that wrote is out of reach, it gets 503
+   * after 250 ms, for up to ten minutes. If that member has ended, the write may be lost. Then one request waits 250 ms, and is stale.
    */
   readonly catchUpMs?: number
   /** Counts requests, writes and waits. Default: nothing is counted for you to read. */

@@ -160,14 +160,18 @@ for (const [turn, [title, end]] of Object.entries(ENDS).entries()) {
       await group.run(3_000)
       const { jar } = await request('a', '/login/ann/plain')
       await group.run(MINUTE_MS + 1_000)
-      // The others hear nothing of the write. A member that shares its folder reads it there.
+      // The write must not arrive later either, when the system repeats it.
+      group.forgetConnections(['a'], names.slice(1))
       group.partition(['a'], names.slice(1))
       const written = await request('a', WRITE, jar)
       t.is(written.status, 200)
       await end(site)
       // Missing disks and owners are awaited for a minute.
       await group.run(title.includes('power') || site.layout === 'backup' ? MINUTE_MS + 10_000 : 10_000)
-      t.is((await request('c', READ, written.jar)).status, 200)
+      const { status, page } = await request('c', READ, written.jar)
+      t.is(status, 200)
+      // A member that shares the writer's folder finds the write there.
+      if (site.folders === undefined) t.deepEqual(page?.items, [])
     })
   }
 }

@@ -63,7 +63,7 @@ export interface RequestSessionMethods {
    */
   logout(): Promise<SendReceipt | undefined>
   /**
-   * True if this member lacks a write or a sign-on that the client made at another member, because that member has gone,
+   * True if this member lacks a write or a sign-on that the client made at another member, because that member has ended,
    * or because `catchUpMs` has passed. The session may then be older than the client has seen, or missing, and writes may overwrite
    * changes. The application decides whether to go on, to warn, or to ask the client to try again.
    */

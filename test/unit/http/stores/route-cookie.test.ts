@@ -118,7 +118,7 @@ test('a stream whose session nobody wrote to stores none, and what goes wrong wi
   )
   t.is(a.sessions.size, 0)
   a.store.outcome = 'short'
-  await request(app).get('/streamed')
+  await t.throwsAsync(request(app).get('/streamed'), { code: 'ECONNRESET' })
   t.like(errors, [{ code: 'SEND_FAILED' }])
   t.is(a.sessions.size, 1)
 })
