@@ -9,8 +9,10 @@ import { inSlices } from '../../state/sync/slices.js'
 
 /** So many writes share a round trip. */
 const BATCH_KEYS = 500
+const SEPARATOR = '::'
 
 interface Store extends Pick<EventEmitter, 'rawListeners'> {
+  servesKeyv6: boolean
   set(key: string, value: unknown, ttl?: number): Promise<unknown>
   delete(key: string): Promise<boolean>
   iterator(): AsyncGenerator<[string, unknown], void>
@@ -21,9 +23,14 @@ export function serveKeyv6(prototype: Store): void {
   Object.defineProperty(prototype, 'capabilities', {
     get(this: Store): undefined {
       if (this !== prototype && !('setMany' in this))
-        Object.assign(this, batchesOf(this), lenientSetOf(this), namespaceClearOf(this))
+        Object.assign(this, batchesOf(this), lenientSetOf(this), namespaceClearOf(this), { servesKeyv6: true })
     },
   })
+}
+
+/** Whether a key belongs to a namespace. As in `@keyv/redis`, each key with the separator does. */
+export function hasNamespace(key: string): boolean {
+  return key.includes(SEPARATOR)
 }
 
 function batchesOf(store: Store): object {
@@ -74,11 +81,14 @@ function namespaceClearOf(store: Store): Pick<Store, 'iterator' | 'delete'> {
   const loops = new Map<string, { readonly keys: string[]; readonly pending: Promise<boolean>[] }>()
   return {
     async *iterator(namespace?: string) {
-      if (!namespace) return yield* iterate()
+      if (!namespace) {
+        for await (const entry of iterate()) if (!hasNamespace(entry[0])) yield entry
+        return
+      }
       const keys: string[] = []
       let isClear = true
       for await (const [key, value] of iterate()) {
-        if (key.startsWith(`${namespace}::`) && isClear) keys.push(key)
+        if (key.startsWith(namespace + SEPARATOR) && isClear) keys.push(key)
         const get = (): unknown => {
           isClear = false
           return value

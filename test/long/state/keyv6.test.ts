@@ -20,7 +20,7 @@ async function twoMembers() {
   const tick = (): unknown => group.sim.schedule(1, 'tick', 'test', tick)
   tick()
   const inRoundTrips = <T>(count: number, call: Promise<T>): Promise<T> => group.within(count * ROUND_TRIP_MS, call)
-  return { store, other: b.map('keyv'), inRoundTrips }
+  return { cluster: a, store, other: b.map('keyv'), inRoundTrips }
 }
 
 test('batches and the clear of a namespace take a few round trips, and have reached all members', async t => {
@@ -33,6 +33,40 @@ test('batches and the clear of a namespace take a few round trips, and have reac
   t.deepEqual(await pages.hasMany(['page 0', 'page 2']), [false, true])
   await inRoundTrips(2, pages.clear())
   t.deepEqual([...other.keys()], ['""users::ann'], 'two namespaces share the store, and their keys are those of 0.5.0')
+})
+
+test('without a namespace, clear and the iterator leave the other namespaces alone', async t => {
+  for (const isShared of [true, false]) {
+    const { cluster, store, other, inRoundTrips } = await twoMembers()
+    const pages = new Keyv({ store })
+    const tokens = new Keyv({ store: isShared ? store : new KeyvTribeline({ cluster }), namespace: 'tokens' })
+    await inRoundTrips(2, Promise.all([pages.setMany(ENTRIES), tokens.set('reset:ann', 1)]))
+    t.is((await Array.fromAsync(pages.iterator())).length, ENTRIES.length)
+    await inRoundTrips(6, pages.clear())
+    t.deepEqual([...other.keys()], ['""tokens::reset:ann'])
+    t.deepEqual(await Array.fromAsync(tokens.iterator()), [['reset:ann', 1]])
+    await inRoundTrips(2, tokens.clear())
+    t.is(other.size, 0)
+  }
+})
+
+test('Keyv 5 and a bare store list and clear their keys with two colons', async t => {
+  const { cluster, store, other, inRoundTrips } = await twoMembers()
+  const keyv5 = (options: object): Keyv5 => new Keyv5({ store: new KeyvTribeline({ cluster }), ...options })
+  for (const cache of [store, keyv5({}), keyv5({ namespace: undefined, useKeyPrefix: false })]) {
+    await inRoundTrips<unknown>(2, cache.set('fe80::1', 1))
+    t.deepEqual(await Array.fromAsync(cache.iterator!(undefined)), [['fe80::1', 1]])
+    await inRoundTrips(2, cache.clear())
+    t.is(other.size, 0)
+  }
+})
+
+test('a lifetime of NaN is refused, and removes the old value', async t => {
+  const { store, other, inRoundTrips } = await twoMembers()
+  await inRoundTrips(2, store.set('token', 'old'))
+  await t.throwsAsync(inRoundTrips(2, store.set('token', 'new', Number.NaN)), { message: /ttl must be .*NaN/ })
+  t.false(await inRoundTrips(2, new Keyv5({ store }).set('token', 'new', Number.NaN)))
+  t.is(other.size, 0)
 })
 
 test('a delete after an iteration still waits for the other members', async t => {
