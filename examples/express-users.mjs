@@ -27,7 +27,7 @@ const cluster = await createCluster({
 const { users } = cluster
 
 const app = express()
-app.use(routeCookie({ cluster, routeCookie: false }))
+app.use(routeCookie({ cluster }))
 app.use(
   session({
     secret: cluster.cookieSecrets,

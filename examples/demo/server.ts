@@ -14,6 +14,7 @@ import {
   type NodeCommand,
   type NodeConfig,
   type NodeMessage,
+  ROUTE_COOKIE,
   STEP_HEADER,
   STEPS_KEPT,
 } from './protocol.js'
@@ -144,7 +145,11 @@ function shop(
   app.post('/logout', (req, res, next) => {
     req.session.destroy(error => (error ? next(error) : res.json({ node: config.name })))
   })
-  // All other requests are for the administrator's page. It uses the route cookie, too, so the balancer keeps it on one server.
+  // All other requests are for the administrator's page. It has no session, so it sets the route cookie that keeps it on one server.
+  app.use((_req, res, next) => {
+    res.cookie(ROUTE_COOKIE, config.name, { httpOnly: true })
+    next()
+  })
   app.use(adminHandler(cluster, { authorize: permissionsOf, drain }))
   return app
 }

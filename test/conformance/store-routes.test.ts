@@ -3,7 +3,7 @@ import test from 'ava'
 import sinon from 'sinon'
 import { SessionHttpStats, type SessionMove } from '../../lib/http/index.js'
 import { twoManagers } from '../helpers/session-managers.js'
-import { Browser } from './adapter-suite.js'
+import { Browser, named } from './adapter-suite.js'
 import { type Bag, libraries } from './session-libraries.js'
 
 const HOUR_MS = 3_600_000
@@ -30,6 +30,35 @@ for (const { name, serve } of libraries) {
     const [{ id } = { id: '' }] = a.sessions
     t.deepEqual(moves, [{ id, from: 'node1', to: 'node2' }])
     t.deepEqual([stats.requests, stats.moves], [2, 1])
+  })
+
+  test(`${name}: only a visitor with a session gets the route cookie`, async t => {
+    // With another secret or a prefix, `routeCookie` cannot find the session by the library's cookie.
+    for (const [storing, routing] of [
+      [{}, {}],
+      [{ prefix: 'shop:' }, { secret: 'not that of the library' }],
+    ] as const) {
+      const [a, b] = twoManagers()
+      const more = { saveUninitialized: false, rolling: false }
+      const first = await serve(t, a, handler, more, storing, { cluster: a, ...routing })
+      const second = await serve(t, b, handler, more, storing, { cluster: b, ...routing })
+      const browser = new Browser(first)
+      const routeAt = async (port: number, path: string, client = browser): Promise<string | undefined> =>
+        named((await client.at(port, path)).set, 'tribeline_route')?.split(/[=;]/)[1]
+      t.deepEqual((await browser.get('/')).set, [])
+      t.is(await routeAt(first, '/add'), 'node1')
+      t.is(await routeAt(second, '/'), 'node2')
+      const late = new Browser(first, browser.cookies)
+      t.is(await routeAt(first, '/end'), undefined)
+      t.is(await routeAt(first, '/', late), undefined)
+    }
+  })
+
+  test(`${name}: an empty session that the library stores gets the route cookie too`, async t => {
+    const [cluster] = twoManagers()
+    const port = await serve(t, cluster, handler, { saveUninitialized: true }, {}, { cluster })
+    const { set } = await new Browser(port).get('/')
+    t.is(named(set, 'tribeline_route') !== undefined, cluster.sessions.size === 1)
   })
 
   test(`${name}: another member waits for its client’s last write or logout`, async t => {

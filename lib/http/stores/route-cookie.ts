@@ -25,7 +25,7 @@ interface ExpressSessionRequest extends IncomingMessage {
  *
  * - Before the session is loaded, a request waits for the client's last write at another member; see `catchUpMs`. If
  *   it goes on without that write, {@link isStale} returns true.
- * - The response names the request's own write in a signed cookie, and this member in the route cookie.
+ * - The response names the request's own write in a signed cookie. If the client has a session, the route cookie names this member.
  * - A session opens only under the cookie name that it began with. If you rename the cookie, pass that `name` here too.
  * - If the headers go out before `res.end`, the store saves the session at that moment. Its errors go to `onError`.
  *

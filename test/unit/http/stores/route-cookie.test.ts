@@ -112,10 +112,7 @@ test('a stream whose session nobody wrote to stores none, and what goes wrong wi
   const [a] = twoManagers({ onShortfall: 'throw' })
   const errors: unknown[] = []
   const app = shop(a, { onError: error => errors.push(error) })
-  t.deepEqual(
-    [...cookiesOf(await request(app).get('/untouched').set('Sec-Fetch-Site', 'none')).keys()],
-    ['tribeline_route'],
-  )
+  t.is(cookiesOf(await request(app).get('/untouched').set('Sec-Fetch-Site', 'none')).size, 0)
   t.is(a.sessions.size, 0)
   a.store.outcome = 'short'
   await t.throwsAsync(request(app).get('/streamed'), { code: 'ECONNRESET' })
@@ -154,7 +151,10 @@ test('a session destroyed before the answer is gone elsewhere too', async t => {
 
 test('the application’s own cookies stay', async t => {
   const [a] = twoManagers()
-  const cookies = cookiesOf(await request(shop(a)).get('/head').set(BROWSER))
+  const app = shop(a)
+  const sent = cookiesOf(await request(app).get('/saved'))
+  sent.delete('tribeline_route')
+  const cookies = cookiesOf(await request(app).get('/head').set(BROWSER).set('Cookie', header(sent)))
   t.deepEqual([...cookies.keys()].sort(), ['mine', 'tribeline_route'])
 })
 
