@@ -123,7 +123,10 @@ export async function compareWithExpressSession(t: ExecutionContext, seed: numbe
     members[0].store.onChange(() => members[0].clock.nowMs++)
     middlewares = [...members.map(cluster => ours({ cluster, ...options })), theirs(optionsOf() as never)]
     const [ourBrowser, theirBrowser] = [new Browser(port), new Browser(port)]
-    for (const { steps, path, proto, server, streams } of all) {
+    // With us, `auto` follows each request, and not only the first of a session.
+    const fixedProto = Object.values(given.cookie ?? {}).includes('auto') ? all[0]?.proto : undefined
+    for (const { steps, path, proto: chosen, server, streams } of all) {
+      const proto = fixedProto ?? chosen
       const script = encodeURIComponent(JSON.stringify(steps.map(([step, name, value]) => ({ step, name, value }))))
       const ask = async (browser: Browser, server: number): Promise<unknown> => {
         const url = `${path}?server=${server}&streams=${streams}&steps=${script}`

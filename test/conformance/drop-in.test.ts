@@ -81,6 +81,34 @@ test('wrong options are refused by name', t => {
   })
 })
 
+test('an unknown name in the option cookie is refused, also if a function returns it', async t => {
+  const cookie = { maxage: HOUR_MS } as never
+  const message = /^Option cookie\.maxage must be one of the known names \(.*maxAge/
+  for (const cluster of [oneManager(), new Promise<never>(() => {})])
+    for (const make of [session, upgradeSession])
+      t.throws(() => make({ cluster, secret, cookie }), { instanceOf: InvalidOptionError, message })
+  const port = await serveDropIn(t, { cluster: oneManager(), cookie: () => cookie }, shop)
+  const { status, text } = await new Browser(port).get('/click')
+  t.is(status, 500)
+  t.regex(text, /Option cookie\.maxage must be/)
+})
+
+test('the option cookie takes all names that express-session or the package cookie knows', t => {
+  const stored = new theirs.Cookie() as unknown as { data: object }
+  const others = { maxAge: HOUR_MS, signed: true, encode: String, decode: String }
+  t.notThrows(() => session({ cluster: oneManager(), secret, cookie: { ...stored.data, ...others } }))
+})
+
+test('it reads a cookie in double quotes, as express-session does', async t => {
+  const options = { secret, resave: false, saveUninitialized: false }
+  for (const middleware of [theirs(options), session({ cluster: oneManager(), ...options })]) {
+    const browser = new Browser(await serveWith(t, middleware, shop))
+    await browser.get('/click')
+    browser.cookies.set('connect.sid', `"${browser.cookies.get('connect.sid')}"`)
+    t.is(await textOf(browser.get('/click')), '2')
+  }
+})
+
 for (const prefix of ['', 'shop:']) {
   test(`it shares sessions with a TribelineStore that has the prefix '${prefix}'`, async t => {
     const [a, b] = twoManagers()

@@ -19,6 +19,7 @@ import { loopbackGroup } from '../helpers/loopback-cluster.js'
 import { oneManager } from '../helpers/session-managers.js'
 import { Browser, named, secret } from './adapter-suite.js'
 import { adapters } from './adapters.js'
+import { call, type Handler, serveDropIn, serveWith } from './drop-in.js'
 import { type Bag, fastifySession, koaSession } from './session-libraries.js'
 
 const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
@@ -141,11 +142,28 @@ for (const [name, own, serve] of SETUPS) {
   })
 }
 
-test('by default, the cookies of the drop-in follow each request', async t => {
-  const isSecure = (set: readonly string[]): boolean[] => [...new Set(set.map(one => /; secure(;|$)/i.test(one)))]
+const isSecure = (set: readonly string[]): boolean[] => [...new Set(set.map(one => /; secure(;|$)/i.test(one)))]
+const over = (proto: string): Record<string, string> => ({ 'x-forwarded-proto': proto })
+
+for (const { name, serve } of adapters) {
+  test(`secure: 'auto' follows each request with the middleware for ${name}`, async t => {
+    const port = await serve(t, { cluster: oneManager(), secret, ...AUTO }, async ({ session }) =>
+      String(await session.login('ann')),
+    )
+    const browser = new Browser(port)
+    for (const proto of ['http', 'https', 'http'])
+      t.deepEqual(isSecure((await browser.get('/', over(proto))).set), [proto === 'https'])
+  })
+}
+
+test("by default and with secure: 'auto', the cookies of the drop-in follow each request", async t => {
   for (const [options, overTls] of [
     [{}, true],
     [{ cookie: () => ({}) }, true],
+    [AUTO, true],
+    [{ ...AUTO, prefix: 'shop:' }, true],
+    [{ cookie: () => AUTO.cookie }, true],
+    [{ ...AUTO, proxy: false }, false],
     [{ cookie: { secure: false } }, false],
     [{ proxy: false }, false],
   ] as const) {
@@ -155,6 +173,90 @@ test('by default, the cookies of the drop-in follow each request', async t => {
       t.truthy(named(set, 'connect.sid'))
       t.deepEqual(isSecure(set), [overTls && proto === 'https'], JSON.stringify([options, proto]))
     }
+  }
+})
+
+const BOTH_AUTO = { cookie: { secure: 'auto', sameSite: 'auto' } } as const
+
+/** The query has attributes to assign to the cookie. */
+const assigning: Handler = async req => {
+  Object.assign(req.session.cookie, JSON.parse(String(req.query.assign ?? '{}')))
+  if (req.path === '/regenerate') await call(req.session, 'regenerate')
+  if (req.path !== '/read') Object.assign(req.session, { cart: 'tea' })
+  return [req.session.cookie.secure, req.session.cookie.sameSite]
+}
+
+/** What the response has after `HttpOnly` in the session cookie. */
+async function attributesAt(browser: Browser, port: number, proto: string, assign: object = {}): Promise<unknown> {
+  const { set } = await browser.at(port, `/?assign=${encodeURIComponent(JSON.stringify(assign))}`, over(proto))
+  return named(set, 'connect.sid')?.split('HttpOnly; ')[1]
+}
+
+test("sameSite: 'auto' follows each request too, also after the cookie was stored again", async t => {
+  const port = await serveDropIn(t, { cluster: oneManager(), rolling: true, ...BOTH_AUTO }, assigning)
+  const browser = new Browser(port)
+  for (const assign of [{}, { maxAge: 60_000 }, { maxAge: null }]) {
+    t.is(await attributesAt(browser, port, 'http', assign), 'SameSite=Lax')
+    t.is(await attributesAt(browser, port, 'https'), 'Secure; SameSite=None')
+  }
+})
+
+test("req.session.cookie shows what 'auto' means for this request, and reading it writes nothing", async t => {
+  const browser = new Browser(await serveDropIn(t, { cluster: oneManager(), ...BOTH_AUTO }, assigning))
+  t.is((await browser.get('/', over('http'))).text, '[false,"lax"]')
+  t.like(await browser.get('/read', over('https')), { text: '[true,"none"]', set: [] })
+})
+
+test("a session keeps what the application has assigned in place of 'auto'", async t => {
+  const port = await serveDropIn(t, { cluster: oneManager(), rolling: true, ...BOTH_AUTO }, assigning)
+  for (const [proto, assign, overHttp, overHttps] of [
+    ['https', { secure: false, sameSite: 'lax' }, 'SameSite=Lax', 'SameSite=Lax'],
+    ['http', { sameSite: 'strict' }, 'SameSite=Strict', 'Secure; SameSite=Strict'],
+    ['http', { secure: true }, undefined, 'Secure; SameSite=None'],
+  ] as const) {
+    const browser = new Browser(port)
+    await browser.get('/', over('http'))
+    await attributesAt(browser, port, proto, assign)
+    t.is(await attributesAt(browser, port, 'https', { maxAge: 60_000 }), overHttps)
+    t.is(await attributesAt(browser, port, 'http'), overHttp)
+    t.is(await attributesAt(browser, port, 'https'), overHttps)
+  }
+})
+
+test("with 'auto', a session that express-session has stored gains Secure, and loses no protection", async t => {
+  const cluster = oneManager()
+  const options = { secret, resave: false, saveUninitialized: false, rolling: true, ...BOTH_AUTO }
+  const store = new onExpress.TribelineStore({ cluster })
+  const theirs = await serveWith(t, expressSession({ ...options, store } as never), assigning)
+  const ours = await serveDropIn(t, { cluster, ...options }, assigning)
+  const [plain, secure, rolledBack] = [new Browser(ours), new Browser(ours), new Browser(ours)]
+  await attributesAt(plain, theirs, 'http')
+  t.is(await attributesAt(plain, ours, 'https'), 'Secure; SameSite=Lax')
+  await attributesAt(secure, theirs, 'https', { sameSite: 'lax' })
+  t.is(await attributesAt(secure, ours, 'http'), undefined)
+  t.is(await attributesAt(secure, ours, 'https'), 'Secure; SameSite=Lax')
+  await attributesAt(rolledBack, ours, 'https')
+  t.is(await attributesAt(rolledBack, theirs, 'https'), 'Secure; SameSite=None')
+})
+
+test("with the store for express-session, regenerate decides anew what 'auto' means", async t => {
+  const cluster = oneManager()
+  const store = new onExpress.TribelineStore({ cluster })
+  const theirs = expressSession({ secret, resave: false, saveUninitialized: false, store, ...AUTO })
+  const browser = new Browser(await serveWith(t, [onExpress.routeCookie({ cluster, secret }), theirs], assigning))
+  t.deepEqual(isSecure((await browser.get('/', over('http'))).set), [false])
+  t.deepEqual(isSecure((await browser.get('/regenerate', over('https'))).set), [true])
+})
+
+test('Fastify with trustProxy takes the last protocol of a list, and so does its middleware', async t => {
+  const app = fastify({ trustProxy: true, pluginTimeout: 0 })
+  await app.register(onFastify.fastifySession, { cluster: oneManager(), secret })
+  app.get('/', async visit => ((visit as unknown as { session: Bag }).session['cart'] = visit.protocol))
+  await app.ready()
+  const port = await listen(t, app.routing)
+  for (const proto of ['http, https', 'wss']) {
+    const { text, set } = await new Browser(port).get('/', over(proto))
+    t.deepEqual(isSecure(set), [text === 'https'], proto)
   }
 })
 

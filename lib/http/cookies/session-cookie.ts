@@ -185,7 +185,8 @@ export class SessionCookie {
 
   /** Reads only the session cookie. */
   #parse(header: string): SentCookies {
-    const sent = parseCookie(header)[this.name]
+    // Some clients put the value in double quotes, which the package `cookie` leaves there.
+    const sent = parseCookie(header)[this.name]?.replace(/^"(.*)"$/, '$1')
     const value = sent === undefined || sent.length > VALUE_LENGTH_MAX ? undefined : readCookieValue(sent)
     const { id, isCurrent } = this.#verify(value)
     return { id, route: asRoute(value?.route), isCurrent, signed: isCurrent ? value?.signed : undefined }

@@ -19,10 +19,24 @@ import type { SignOnOptions } from '../requests/use/sign-on-options.js'
 import { attributeText, Cookie, isExpired, restoredCookie } from '../stores/express-cookie.js'
 import type { Migration } from '../stores/migrate/migration.js'
 import type { StoreOptions } from '../stores/store-options.js'
-import { onSharedClock, sameButExpiry, setIdleTimeout, storeCookie, storedCookieOf } from '../stores/stored-cookie.js'
+import {
+  type CookieData,
+  onSharedClock,
+  type StoredCookie,
+  sameButExpiry,
+  setIdleTimeout,
+  storeCookie,
+  storedCookieOf,
+} from '../stores/stored-cookie.js'
 import { StoredSessions } from '../stores/stored-sessions.js'
 import { admitMigrating } from './migrating.js'
-import { type CookieOptions, checkExpressOptions, type ExpressSessionOptions, keysOf } from './options.js'
+import {
+  type CookieOptions,
+  checkCookieNames,
+  checkExpressOptions,
+  type ExpressSessionOptions,
+  keysOf,
+} from './options.js'
 
 type Client = GateRequest<IncomingMessage>
 type Connection = Pick<Client, 'isSecure'> & Partial<Pick<Client, 'request'>>
@@ -115,6 +129,7 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     const { cookie } = this.options
     if (typeof cookie !== 'function') return
     const options = cookie(client.request as Request)
+    checkCookieNames(options)
     attributeText(this.#newCookie(options, client))
     this.#chosen.set(client.request, options)
   }
@@ -132,8 +147,17 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   /** The stored cookie of a session, or else a new one. */
   cookieOf(session: Session, client: Client, idleMs = 0): Cookie {
     const stored = storedCookieOf(session)
-    if (stored !== undefined) return restoredCookie(this.sessions.manager, stored.data, idleMs)
+    if (stored !== undefined) return restoredCookie(this.sessions.manager, this.#dataFor(stored, client), idleMs)
     return this.#newCookie(this.#cookieOptions(client), client)
+  }
+
+  /** The stored attributes, with the values of this request for those that follow it. */
+  #dataFor(stored: StoredCookie, client: Client): CookieData {
+    const values = this.#automaticValues(this.#cookieOptions(client), client)
+    if (values === undefined) return stored.data
+    const data = { ...stored.data }
+    for (const name in values) if (follows(stored, name)) data[name] = values[name]
+    return data
   }
 
   /** Whether a session was stored with only the rest of its cookie's lifetime, as those of connect-redis are. */
@@ -144,18 +168,21 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
   }
 
   /** Adds the cookie to the session's next write if it has changed, and returns whether it has. Throws if it is invalid. */
-  keepCookie(session: Session, cookie: Cookie): boolean {
+  keepCookie(session: Session, cookie: Cookie, client: Client): boolean {
     const stored = storedCookieOf(session)
     const isSameKind = typeof stored?.data.originalMaxAge === typeof cookie.originalMaxAge
-    if (stored !== undefined && isSameKind && sameButExpiry(stored.data, cookie.data) && !this.isCutShort(session))
-      return false
+    const isSame = stored !== undefined && isSameKind && sameButExpiry(this.#dataFor(stored, client), cookie.data)
+    if (isSame && !this.isCutShort(session)) return false
     attributeText(cookie)
     const { sessions } = this
     const { data, originalMaxAge } = restoredCookie(sessions.manager, cookie.data, 0)
     const lifetimeMs = originalMaxAge || null
     const aheadMs = sessions.manager.wallMs() - sessions.manager.clusterMs()
+    const values = this.#automaticValues(this.#cookieOptions(client), client)
+    // If the application has assigned another value, the session keeps that.
+    const automatic = values && Object.keys(values).filter(name => follows(stored, name) && data[name] === values[name])
     setIdleTimeout(session, lifetimeMs, this.options, sessions)
-    storeCookie(session, onSharedClock({ data, lifetimeMs }, aheadMs))
+    storeCookie(session, onSharedClock({ data, lifetimeMs, ...(automatic && { automatic }) }, aheadMs))
     return true
   }
 
@@ -219,17 +246,34 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     return typeof cookie === 'function' ? this.#chosen.get(request) : cookie
   }
 
-  #newCookie(options: CookieOptions | undefined, { isSecure, request }: Connection): Cookie {
-    const cookie = new Cookie(this.sessions.manager, options)
-    if (cookie.secure === 'auto') cookie.secure = isSecure
-    if (cookie.sameSite === 'auto') cookie.sameSite = isSecure && request && this.#isTrusted(request) ? 'none' : 'lax'
-    return cookie
+  #newCookie(options: CookieOptions | undefined, client: Connection): Cookie {
+    return Object.assign(new Cookie(this.sessions.manager, options), this.#automaticValues(options, client))
+  }
+
+  /** What the options that are `auto` mean for this request. Undefined if there are none. */
+  #automaticValues(options: CookieOptions | undefined, client: Connection): CookieData | undefined {
+    if (options?.secure !== 'auto' && options?.sameSite !== 'auto') return undefined
+    const { isSecure, request } = client
+    return {
+      ...(options.secure === 'auto' && { secure: isSecure }),
+      ...(options.sameSite === 'auto' && {
+        sameSite: isSecure && request && this.#isTrusted(request) ? 'none' : 'lax',
+      }),
+    }
   }
 
   /** `SameSite=None` admits other sites, so it needs express-session's trust in the proxy. */
   #isTrusted(request: IncomingMessage): boolean {
     return this.options.proxy === true || isEncrypted(request) || (request as Request).secure === true
   }
+}
+
+/**
+ * Whether an attribute follows each request if its option is `auto`. A cookie that express-session has stored does not tell which
+ * values the application has assigned. So it only gains `Secure`, and never loses a protection.
+ */
+function follows(stored: StoredCookie | undefined, name: string): boolean {
+  return stored === undefined || (stored.automatic?.includes(name) ?? (name === 'secure' && !stored.data.secure))
 }
 
 /** The attributes that the cookie of a sign-on takes from the session cookie, in the words of `clusterSession`. */

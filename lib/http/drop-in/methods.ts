@@ -134,8 +134,9 @@ export class ExpressMethods extends SessionMethods<IncomingMessage> implements S
   }
 
   protected override beforeLogin(session: Session, keepsCookie: boolean): void {
-    this.gate.chooseCookie(this.carrier)
-    this.gate.keepCookie(session, keepsCookie ? this.#handle.cookie : this.gate.cookieOf(session, this.carrier))
+    const { gate, carrier } = this
+    gate.chooseCookie(carrier)
+    gate.keepCookie(session, keepsCookie ? this.#handle.cookie : gate.cookieOf(session, carrier), carrier)
   }
 
   /** `req.session` still shows a session that has ended. So the rest of the request gets an empty one. */
@@ -209,7 +210,7 @@ export class ExpressMethods extends SessionMethods<IncomingMessage> implements S
     if (isExpired(handle.cookie)) {
       this.#expired = handle.cookie.serialize(gate.cookie.name, '')
       this.endIfOpen(session)
-    } else if (gate.keepCookie(session, handle.cookie)) this.#change = 'cookie'
+    } else if (gate.keepCookie(session, handle.cookie, this.carrier)) this.#change = 'cookie'
   }
 
   wishFor(session: Session): CookieWish {

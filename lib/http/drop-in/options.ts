@@ -2,7 +2,7 @@ import { type CipherKey, KeyObject } from 'node:crypto'
 import type { Request } from 'express'
 import type { CookieOptions as TheirCookieOptions } from 'express-session'
 import { InvalidOptionError } from '../../base/errors.js'
-import { checkNames, custom, oneOf, pick } from '../../base/options.js'
+import { checkNames, custom, oneOf, pick, refuseUnknown } from '../../base/options.js'
 import { secretsOf } from '../cookies/session-cookie.js'
 import type { Started } from '../requests/admit/after-start.js'
 import { SESSION_OPTION_NAMES, type SessionOptions } from '../requests/session-options.js'
@@ -58,6 +58,17 @@ const RULES = {
 const OWN_NAMES = ['genid', 'key', 'maxInactiveInterval', 'migrate', 'prefix', 'proxy', 'resave', 'ttl', 'unset']
 const NAMES = [...SESSION_OPTION_NAMES, ...OWN_NAMES]
 
+/** The names that express-session, its types or the package `cookie` know. The last three have no effect, as in express-session. */
+const COOKIE_NAMES = [
+  ...['domain', 'expires', 'httpOnly', 'maxAge', 'originalMaxAge', 'partitioned', 'path', 'priority', 'sameSite'],
+  ...['secure', 'decode', 'encode', 'signed'],
+]
+
+/** Throws an InvalidOptionError if the option `cookie`, or the result of its function, has an unknown name. */
+export function checkCookieNames(cookie: CookieOptions | undefined): void {
+  refuseUnknown(cookie, COOKIE_NAMES, 'cookie.')
+}
+
 /** Throws an InvalidOptionError for wrong values that `clusterSession` and the stores do not know. */
 export function checkExpressOptions(options: ExpressSessionOptions): void {
   // The message must not show the store, which may hold a password.
@@ -73,6 +84,7 @@ export function checkExpressOptions(options: ExpressSessionOptions): void {
   checkNames(others, NAMES)
   if (options.prefix && options.signOn) throw new InvalidOptionError('prefix', 'left out with signOn', options.prefix)
   const { cookie, migrate, secret, signOn, ttl } = options
+  if (typeof cookie !== 'function') checkCookieNames(cookie)
   if (migrate === undefined) return
   checkMigrate(migrate, options)
   if (signOn) throw new InvalidOptionError('signOn', 'left out until migrate is removed', true)

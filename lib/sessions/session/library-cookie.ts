@@ -13,6 +13,11 @@ export interface StoredCookie {
   readonly lifetimeMs: number | null
   /** When the cookie expires, by the clock that all members share. Only if an access to the session moves the expiry. */
   readonly endsAtMs?: number
+  /**
+   * The attributes that follow each request, because their option is `auto`. `data` has their values in the request that wrote it,
+   * because other libraries read that too.
+   */
+  readonly automatic?: readonly string[]
 }
 
 /**
