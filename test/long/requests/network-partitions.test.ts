@@ -119,16 +119,30 @@ for (const manager of MANAGERS) {
   })
 }
 
+test.serial('the refusal ends when a member on another host has the name of the writer', async t => {
+  const { shops, jar } = await withAnn({})
+  const { group } = shops
+  group.partition(['a'], ['b', 'c'])
+  const written = await shops.request('a', WRITE, jar)
+  group.crash('a', { powerLoss: true })
+  await group.run(10_000)
+  t.like(await shops.request('c', READ, written.jar), { status: 503 })
+  await group.started('a@2')
+  t.like(await shops.request('c', READ, written.jar), { status: 200, isStale: true })
+})
+
 /** What becomes of `a`, which alone has the browser's last write. */
 const ENDS: Readonly<Record<string, (site: Site) => Promise<unknown>>> = {
   async 'is killed'({ group }) {
     group.crash('a')
     group.heal()
+    await group.runUntil(() => !group.node('c').cluster.members.some(({ name }) => name === 'a'), { within: 10_000 })
   },
   async 'is killed after it was dropped'({ group }) {
     await group.run(15_000)
     group.crash('a')
     group.heal()
+    await group.run(10_000)
   },
   async 'is killed, and the reader then restarts'({ group }) {
     group.crash('a')
@@ -167,7 +181,7 @@ for (const [turn, [title, end]] of Object.entries(ENDS).entries()) {
       t.is(written.status, 200)
       await end(site)
       // Missing disks and owners are awaited for a minute.
-      await group.run(title.includes('power') || site.layout === 'backup' ? MINUTE_MS + 10_000 : 10_000)
+      if (title.includes('power') || site.layout === 'backup') await group.run(MINUTE_MS + 10_000)
       const { status, page } = await request('c', READ, written.jar)
       t.is(status, 200)
       // A member that shares the writer's folder finds the write there.

@@ -13,7 +13,7 @@ export interface Extras {
   readonly interceptors?: Interceptor[]
 }
 
-/** Simulated servers of the shop. */
+/** Simulated servers of the shop. One that is started as `a@2` has the name `a`, and a host of its own. */
 export class Shops {
   readonly group: SimCluster<{ readonly cluster: Cluster; readonly server: Server }>
 
@@ -26,7 +26,12 @@ export class Shops {
     this.group = new SimCluster({
       seed,
       async launch({ name, runtime }) {
-        const cluster = await createCluster({ name, runtime, interceptors, sessions: sessionsOf(name) })
+        const cluster = await createCluster({
+          name: name.split('@')[0]!,
+          runtime,
+          interceptors,
+          sessions: sessionsOf(name),
+        })
         return {
           cluster,
           server: shop(cluster, api, () => Buffer.from(runtime.random.bytes(24)).toString('base64url'), catchUpMs),
