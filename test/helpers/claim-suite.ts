@@ -57,12 +57,26 @@ export function claimSuite(option: string, value: string, siteOf: (t: ExecutionC
     t.is(results.filter(({ status }) => status === 'fulfilled').length, 1)
   })
 
-  test.serial(`clients, standalone members and an explicit ${option} neither claim nor are refused`, async t => {
+  test.serial('a standalone member claims the default, and is refused that of another group', async t => {
+    const { home } = await siteOf(t)
+    const standalone = (group: string, options?: object): Promise<Cluster> =>
+      memberOf(t, group, { home: home(options) }, { mode: 'standalone' })
+    const { sessions, users } = await standalone('shop')
+    await users.login(sessions.create({ deferred: true }), '1')
+    await t.throwsAsync(standalone('blog'), refusal)
+    await t.throwsAsync(memberOf(t, 'blog', { home: home() }), refusal)
+    const unnamed = createCluster({ mode: 'standalone', sessions: { home: home() } })
+    await t.throwsAsync(unnamed, { message: /set group: 'shop'/ })
+    for (const other of [await standalone('shop'), await standalone('blog', { [option]: value })])
+      t.is((await other.users.listSessions('1')).sessions.length, 1)
+  })
+
+  test.serial(`clients and an explicit ${option} neither claim nor are refused`, async t => {
     const { home } = await siteOf(t)
     const others = () =>
       Promise.all([
         memberOf(t, 'script', { home: home() }, { mode: 'client' }),
-        memberOf(t, 'alone', { home: home() }, { mode: 'standalone' }),
+        memberOf(t, 'alone', { home: home({ [option]: value }) }, { mode: 'standalone' }),
         memberOf(t, 'explicit', { home: home({ [option]: value }) }),
       ])
     await others()

@@ -46,7 +46,8 @@ export class GroupClaim {
       const { group, option, value, command } = other
       const expected =
         `set, because the group ${group} already uses the default ${option} in this ${database.product}. ` +
-        `To keep the existing sessions, set ${option}: '${value}'. Both groups then share their sessions and users. ` +
+        `If this process belongs to that application, set group: '${group}' instead. ` +
+        `Otherwise, to keep the existing sessions, set ${option}: '${value}'. Both groups then share their sessions and users. ` +
         `Another ${option} separates them, but logs out everybody in the group ${this.#group} ` +
         `(if the group ${group} was renamed or is gone, just run: ${command})`
       this.#conflict = new InvalidOptionError(option, expected, undefined)

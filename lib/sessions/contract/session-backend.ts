@@ -116,7 +116,7 @@ export interface BackendContext {
   readonly random: Random
   readonly runtime: Runtime
   readonly channel: Channel
-  /** The group for which a database is claimed. Unset for clients and standalone members, which claim nothing. */
+  /** The group for which a database is claimed. Unset for clients, which claim nothing. */
   readonly group?: string | undefined
   /** The records that every member has, such as sign-ons. The backend closes it. */
   readonly replicated: ReplicatedRecords
