@@ -49,6 +49,7 @@ interface Parts {
  * @throws {InvalidOptionError} if `secret` is missing, or `membership` or `persist` with `NODE_ENV=production`
  * @throws {InvalidOptionError} for an unknown name or a value that is not allowed, or if `sessions.partitions`,
  *   `backupCopies` or `backupChoice` differs from the other members
+ * @throws {InvalidOptionError} if this process cannot write the folder of `persist` or `sessions.storage`
  * @throws {ListenError} if no port in the range is free, or if the address or multicast interface does not belong to
  *   this host
  *
@@ -87,7 +88,8 @@ async function join(options: ClusterOptions, role: Role): Promise<Cluster> {
 }
 
 async function start({ runtime, channel, resolved: given, membership }: Parts): Promise<Cluster> {
-  const resolved = given.persist === undefined ? given : await withFolder(given.persist, given, runtime)
+  const hasFolder = (given.persist ?? given.storage?.checkFolder) !== undefined
+  const resolved = hasFolder ? await withFolder(given, runtime) : given
   const remoteMaps = resolved.storage && new RemoteMaps(channel)
   channel.setJoining(true)
   await channel.start()
@@ -106,16 +108,16 @@ async function start({ runtime, channel, resolved: given, membership }: Parts): 
   return cluster
 }
 
-/** Adds the storage for `persist`, whose code other applications need not load. */
-async function withFolder(
-  path: string,
-  options: ResolvedClusterOptions,
-  runtime: Runtime,
-): Promise<ResolvedClusterOptions> {
-  warnOfFolder(path)
+/** Checks the folder before the member joins. Adds the storage for `persist`, whose code other applications need not load. */
+async function withFolder(options: ResolvedClusterOptions, runtime: Runtime): Promise<ResolvedClusterOptions> {
+  const { persist: path } = options
   try {
+    await options.storage?.checkFolder?.()
+    if (path === undefined) return options
     const { persistStorage } = await import('../storage/disk/persist-storage.js')
-    return { ...options, storage: await persistStorage({ ...options.persistLimits, path }, options.channel, runtime) }
+    const storage = await persistStorage({ ...options.persistLimits, path }, options.channel, runtime)
+    warnOfFolder(path)
+    return { ...options, storage }
   } catch (error) {
     options.log?.end()
     throw error

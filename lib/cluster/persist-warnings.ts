@@ -3,7 +3,7 @@ import { isProduction } from '../base/runtime/node-development.js'
 import { warn } from '../base/warnings.js'
 
 /** A `~` that begins a name, or a variable. Windows has both characters at other places, as in `PROGRA~1` and `c$`. */
-const UNEXPANDED = /(^|[\\/"'])~|\$[\w{(]/
+const UNEXPANDED = /(^|[\\/"'])~|\$[\w(]/
 
 /** A mistake in the path would otherwise show only when the sessions are lost. */
 export function warnOfFolder(path: string): void {

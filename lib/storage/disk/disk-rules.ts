@@ -2,7 +2,7 @@ import { custom, type RulesOf, wholeNumber } from '../../base/options.js'
 
 /** Options of `diskStorage`. */
 export interface DiskStorageOptions {
-  /** The folder for the sessions. Each member needs its own. It is made if it is missing. */
+  /** The folder for the sessions. Each member needs its own. It is made if it is missing. A start fails if it is unwritable. */
   readonly path: string
   /**
    * Changes are written after this many milliseconds at the latest, 10 to 60,000. If all members are killed at the same moment,
@@ -36,6 +36,12 @@ export interface DiskStorageOptions {
   readonly removeAfterMs?: number
   /** If the compacted database has more bytes than this, the least recently used sessions end. Default: 0, no limit. */
   readonly maxBytes?: number
+}
+
+/** A storage with a folder of its own. Only a member that uses it makes the check, so a client needs no access to the folder. */
+export interface WithFolderCheck {
+  /** Rejects with an InvalidOptionError. */
+  readonly checkFolder?: () => Promise<void>
 }
 
 const YEAR_MS = 31_536_000_000

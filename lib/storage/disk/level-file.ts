@@ -5,6 +5,7 @@ import { crc32 } from 'node:zlib'
 import type { ClassicLevel } from 'classic-level'
 import { kindOf, messageOf } from './files/file-errors.js'
 import { type FileStatus, isSameFile } from './files/file-system.js'
+import { CAN_SYNC } from './files/node-files.js'
 import { checkDatabase, DATA_NAME, missingFile, NEW_LOG_MARK } from './level-check.js'
 import { databaseFolder, makeFolder } from './level-folder.js'
 import { loadLevel, openLevel } from './level-package.js'
@@ -198,7 +199,7 @@ export class LevelFile implements PersistedFile {
     const probe = path.join(this.#level.location, PROBE_NAME)
     try {
       const bytes = Math.ceil(1.25 * (await this.#bytesOf(/^MANIFEST-|\.log$/))) + SPARE_BYTES
-      await writeFile(probe, Buffer.alloc(bytes, 1), { flush: true })
+      await writeFile(probe, Buffer.alloc(bytes, 1), { flush: CAN_SYNC })
       return true
     } catch {
       return false

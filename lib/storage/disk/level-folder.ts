@@ -22,6 +22,8 @@ export const OLD_TABLES = 'tribeline-old-tables'
 export const OLD_SESSIONS = 'tribeline-old-sessions'
 /** The subfolder with the database, unless that is in `path` itself. */
 export const INNER = 'tribeline-sessions'
+/** Begins the name of the empty subfolder that a starting process makes for a moment. */
+export const PROBE = '.tribeline-probe-'
 const DAMAGED = 'tribeline-damaged'
 const MANIFEST_NAME = /^MANIFEST-\d{6,}$/
 const OWN_NAME = /^(LOCK|LOG|LOG\.old|\d{6,}\.(ldb|dbtmp))$/
@@ -35,14 +37,15 @@ export function isStorageName(name: string): boolean {
 
 /** Makes a folder and its parents, if they are missing. Only the folder itself is private. */
 export async function makeFolder(folder: string): Promise<void> {
-  await mkdir(path.dirname(folder), { recursive: true })
+  // With --permission, this fails even if the parent exists. The next call reports a real problem.
+  await mkdir(path.dirname(folder), { recursive: true }).catch(() => {})
   await mkdir(folder, { recursive: true, mode: PRIVATE })
 }
 
 /** The folder of the database, which only this user can enter. Moves a database away from other files. */
 export async function databaseFolder(root: string): Promise<string> {
   // One listing for both, because another process that waits for the folder may add files at any time.
-  const names = await readdir(root)
+  const names = (await readdir(root)).filter(name => !name.startsWith(PROBE))
   const own = await ownFiles(root, names)
   // The processes of a host start together, so with `persist` they must neither move a database nor race for a new one's place.
   const ignored = own.length > 0 ? ['lost+found', IDENTITY, JOURNALS, TABLES, OLD_TABLES, OLD_SESSIONS] : ['lost+found']

@@ -1,6 +1,7 @@
 import type { Buffer } from 'node:buffer'
 import type { ClassicLevel, OpenOptions } from 'classic-level'
 import { TribelineError } from '../../base/errors.js'
+import { kindOf } from './files/file-errors.js'
 
 /** Hidden from bundlers: the root entry point leads here, and applications without `persist` do not have the package. */
 const PACKAGE = ['classic', 'level'].join('-')
@@ -26,6 +27,7 @@ export async function loadLevel(): Promise<typeof ClassicLevel> {
   if (loaded !== undefined) return loaded
   const found = await import(/* webpackIgnore: true */ /* @vite-ignore */ PACKAGE).catch(cause => {
     if (cause?.code === 'ERR_DLOPEN_DISABLED') throw new TribelineError('MISSING_PACKAGE', NO_ADDONS, { cause })
+    if (kindOf(cause) === 'denied') throw unreadable(cause)
     throw missing('it cannot be loaded', IN_BUNDLES, cause)
   })
   return useLevel(found.ClassicLevel)
@@ -39,6 +41,16 @@ export async function openLevel(level: ClassicLevel<string, Buffer>, options: Op
     await (level as { _close?(): Promise<void> })._close?.().catch(() => {})
     throw error
   }
+}
+
+/** Only the errors of --permission have a `resource`. */
+function unreadable(cause: NodeJS.ErrnoException & { readonly resource?: string }): TribelineError {
+  const { resource, path = 'its files' } = cause
+  const remedy = resource
+    ? 'With --permission, add --allow-fs-read for node_modules, and on Linux for /etc/alpine-release'
+    : "Give this process's user access to node_modules"
+  const message = `Sessions on disk need classic-level, but this process may not read ${resource || path}. ${remedy}`
+  return new TribelineError('MISSING_PACKAGE', message, { cause })
 }
 
 function missing(why: string, more = '', cause?: unknown): TribelineError {

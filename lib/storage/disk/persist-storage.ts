@@ -9,7 +9,8 @@ import { POLL_MS } from './disk.js'
 import { diskDepsOf } from './disk-options.js'
 import type { DiskStorageOptions } from './disk-rules.js'
 import { kindOf } from './files/file-errors.js'
-import { nodeFiles } from './files/node-files.js'
+import { CAN_SYNC, nodeFiles } from './files/node-files.js'
+import { checkFolder } from './folder-check.js'
 import { FolderOwner } from './folder-owner.js'
 import { PREDECESSOR_MS } from './folder-policy.js'
 import { ImageFile } from './image-file.js'
@@ -23,7 +24,8 @@ import type { PersistedFile, PersistedFileError } from './persisted-file.js'
 /**
  * The storage for the option `persist`: one folder for all processes of a host.
  *
- * @throws {TribelineError} without classic-level, for another group's folder, or if a standalone server cannot get the lock
+ * @throws {TribelineError} without classic-level, for a folder that is unwritable or another group's, or if a standalone server cannot
+ *   get the lock
  */
 export async function persistStorage(
   { path: given, ...limits }: DiskStorageOptions,
@@ -51,6 +53,7 @@ export async function persistStorage(
     })
   }
   await loadLevel()
+  await checkFolder(given, 'persist')
   // A full disk must not stop the start. The disk meets that error again, and reports it.
   await identify().catch(error => (error instanceof InvalidOptionError ? Promise.reject(error) : undefined))
   const opened = isStandalone ? [await whenUnlocked(folder, open, clock)] : []
@@ -68,7 +71,7 @@ async function idOf(folder: string, group: string, proposal: string): Promise<st
   let line = await read().catch(() => null)
   if (line === null) {
     await makeFolder(folder)
-    await appendFile(file, `\n${proposal} ${group};\n`, { flush: true })
+    await appendFile(file, `\n${proposal} ${group};\n`, { flush: CAN_SYNC })
     line = await read()
   }
   const [, id, owner = group] = line ?? []

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { chmodSync, chownSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { chmodSync, chownSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
 import { temporaryFolder } from '../../helpers/temporary-folder.js'
@@ -104,8 +104,10 @@ test("persist: sessions and maps that are set aside stay private, and the manual
 
 test('persist: a process of this host that cannot read its folder does not make that of the server too old', async t => {
   const shop = JSON.stringify(temporaryFolder())
+  const unreadable = temporaryFolder()
+  mkdirSync(path.join(unreadable, 'tribeline-folder'))
   await run(`const server = await start(${shop})
-    const script = await start(${shop} + '/tribeline-folder/unreadable', server)
+    const script = await start(${JSON.stringify(unreadable)}, server)
     await script.flags.setAcked('script', 1)
     await script.leave()
     await server.leave()`)

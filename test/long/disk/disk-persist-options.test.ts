@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
 import { createHmac } from 'node:crypto'
-import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, symlinkSync } from 'node:fs'
 import { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import path from 'node:path'
@@ -98,7 +98,7 @@ test('in production, persist warns if it names an unexpanded folder', async t =>
   const table: [string, RegExp][] = [
     ["persist: '~/sessions'", /no shell has expanded, so the sessions are in \/.+\/~\/sessions,/],
     ["persist: { path: '$HOME/sessions' }", unexpanded],
-    [`persist: 'state/\${APP}'`, unexpanded],
+    ["persist: 'state/$(APP)'", unexpanded],
     ["persist: process.cwd() + '/~ann/sessions'", unexpanded],
     ['persist: false', none],
     ["persist: 'PROGRA~1/c$/sessions'", none],
@@ -113,18 +113,18 @@ test('in production, persist warns if it names an unexpanded folder', async t =>
 })
 
 test('the warning of lost sessions recommends only a disk option that is possible and not yet set', async t => {
-  const file = path.join(temporaryFolder(), 'file')
-  writeFileSync(file, '')
+  const broken = temporaryFolder()
+  mkdirSync(path.join(broken, 'tribeline-folder'))
   const options = [
     'persist: false',
     "persist: false, sessions: { manager: 'backup' }",
-    `persist: ${JSON.stringify(file)}`,
+    `persist: ${JSON.stringify(broken)}`,
   ]
   const use = "cluster.sessions.create({ attributes: [['user', 'ann']] }); await cluster.drain({ graceMs: 0 })"
   const [inMemory, partitioned, failing] = await warningsOf('TRIBELINE_DATA_LOST', 'production', options, use)
   t.regex(inMemory!, /store them on disk \(option persist\)/)
   t.regex(partitioned!, /store them on disk \(option sessions\.storage\)/)
-  t.regex(failing!, /another member is ready, or fix its disk: .*EEXIST/)
+  t.regex(failing!, /another member is ready, or fix its disk: .*EISDIR/)
 })
 
 /** Why loading this id fails. */

@@ -1,7 +1,7 @@
 import { fork } from 'node:child_process'
 import { randomInt, randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -107,13 +107,6 @@ test('persist does nothing for a client, or if it is undefined or empty', async 
     t.is(cluster.stats().disk, undefined)
   }
   t.deepEqual(readdirSync(persist), [])
-})
-
-test('persist reports a folder that cannot be made, and the member works from memory', async t => {
-  const persist = path.join(folder(t), 'file')
-  writeFileSync(persist, '')
-  await using cluster = await standalone({ persist })
-  t.regex(String(cluster.stats().disk?.problem), /EEXIST/)
 })
 
 test('persist names classic-level if it is missing, and bundlers do not look for it', async t => {

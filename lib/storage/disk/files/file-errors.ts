@@ -8,6 +8,7 @@ const KINDS: Readonly<Record<string, FileErrorKind>> = {
   EDQUOT: 'full',
   ENOENT: 'missing',
   EACCES: 'denied',
+  ERR_ACCESS_DENIED: 'denied',
   EIO: 'device',
 }
 /** LevelDB has only the system's text. */

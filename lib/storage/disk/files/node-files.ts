@@ -4,6 +4,8 @@ import type { FileSystem } from './file-system.js'
 
 /** The mode of a folder with sessions. */
 export const PRIVATE = 0o700
+/** Node refuses every kind of fsync with --permission. O_DSYNC is allowed, but would block the event loop at each write. */
+export const CAN_SYNC: boolean = process.permission === undefined
 const PRIVATE_FILE = 0o600
 const MAY_BE_MISSING = { throwIfNoEntry: false } as const
 
@@ -33,8 +35,8 @@ export function nodeFiles(created: (file: string) => void = () => {}): FileSyste
     },
     truncate: (file, bytes) =>
       typeof file === 'number' ? fs.ftruncateSync(file, bytes) : fs.truncateSync(file, bytes),
-    sync: fd => new Promise(resolve => fs.fsync(fd, resolve)),
-    syncNow: fd => fs.fsyncSync(fd),
+    sync: fd => (CAN_SYNC ? new Promise(resolve => fs.fsync(fd, resolve)) : Promise.resolve(null)),
+    syncNow: fd => (CAN_SYNC ? fs.fsyncSync(fd) : undefined),
     close: fd => fs.closeSync(fd),
     rename: (from, to) => fs.renameSync(from, to),
     remove: file => fs.rmSync(file, { recursive: true, force: true }),
