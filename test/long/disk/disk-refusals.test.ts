@@ -120,7 +120,8 @@ if (spawnSync('unshare', [...OWN_MOUNTS, 'mount', '-t', 'tmpfs', 'tmpfs', tmpdir
   const onVolume = async (options: string, prepare = ''): Promise<string[]> => {
     const script = `mount -t tmpfs -o ${options} tmpfs "$2" && { ${prepare}\nexec "$0" --input-type=module -e "$1" "$2"; }`
     const program = `import { createCluster } from 'tribeline'
-      ${SET_UP} for (const below of ['', '/shop/sessions']) await outcomes(process.argv[1] + below)`
+      ${SET_UP} for (const below of ['', '/shop/sessions']) await outcomes(process.argv[1] + below)
+      if (process.getActiveResourcesInfo().includes('Timeout')) console.log('A timer delays the exit')`
     const words = [...OWN_MOUNTS, 'sh', '-c', script, process.execPath, program, temporaryFolder()]
     return linesOf(await promisify(execFile)('unshare', words))
   }
@@ -129,7 +130,7 @@ if (spawnSync('unshare', [...OWN_MOUNTS, 'mount', '-t', 'tmpfs', 'tmpfs', tmpdir
     for (const refusal of await onVolume('ro')) t.regex(refusal, /EROFS.*read-only.*ReadWritePaths/)
   })
 
-  test('a volume without free bytes or inodes still starts', async t => {
+  test('a volume without free bytes or inodes still starts, and delays no exit', async t => {
     const started = Array(6).fill('started')
     t.deepEqual(await onVolume('size=64k', 'cat /dev/zero > "$2/full"'), started)
     t.deepEqual(await onVolume('nr_inodes=1'), started)
@@ -187,7 +188,7 @@ test('a refused folder ends a server with a lazy cluster, and tribeline server',
 /** The flags of the manual, for this project and a folder. */
 function manualFlags(folder: string): string[] {
   const page = readFileSync('lib/docs/operations/security.md', 'utf8')
-  const [, flags] = /<!--permission-flags-->\n```sh\nnode (.*?) server\.mjs\n```/s.exec(page)!
+  const [, flags] = /<!--permission-flags-->\n```console\nnode (.*?) server\.mjs\n```/s.exec(page)!
   const words = flags!.replaceAll(/['\\]/g, '').split(/\s+/)
   return words.map(word => word.replace('/srv/shop', process.cwd()).replace('/var/lib/shop/sessions', folder))
 }
