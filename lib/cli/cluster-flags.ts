@@ -104,6 +104,7 @@ const FLAGS_OF: Readonly<Record<string, string>> = {
   secret: 'secret-file',
   membership: 'member',
   persist: 'disk',
+  'sessions.storage': 'disk',
   'membership.address': 'multicast',
   'membership.port': 'multicast',
 }

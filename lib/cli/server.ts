@@ -12,6 +12,7 @@ import { createSessionServer } from '../cluster/create.js'
 import type { DrainReport } from '../cluster/drain.js'
 import type { SessionsOptions } from '../cluster/sessions-options.js'
 import { readyHandler } from '../http/service/readiness.js'
+import { loadLevel } from '../storage/disk/level-package.js'
 import { wholeNumberOf } from './arguments.js'
 import { clusterOptionsOf, explained, GROUP_FLAGS, RECEIVER_FLAGS } from './cluster-flags.js'
 import { type Call, type Command, ExitCode, UsageError, type Values } from './command.js'
@@ -190,7 +191,9 @@ async function storageOf({ disk, memory }: Values<typeof DISK_FLAGS>): Promise<P
   if (memory !== undefined && disk === undefined) throw new UsageError('--memory needs --disk')
   if (disk === undefined) return {}
   const megabytes = memory === undefined ? 0 : wholeNumberOf('memory', memory, 1, 1_000_000)
-  const { diskStorage } = await import('../storage/disk/index.js').catch(() => {
+  const { diskStorage } = await import('../storage/disk/index.js').catch(async error => {
+    // This throws with the remedy if the package is installed, but may not be read or loaded.
+    if (!String(error?.code).endsWith('MODULE_NOT_FOUND')) await loadLevel()
     throw new UsageError('--disk needs the package classic-level: npm install classic-level')
   })
   return { storage: diskStorage({ path: disk, memoryMaxBytes: megabytes * 1_000_000 }) }

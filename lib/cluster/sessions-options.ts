@@ -8,7 +8,6 @@ import {
   MANAGER_NAMES,
   resolveDeltaManagerOptions,
 } from '../sessions/session/delta-manager-options.js'
-import type { WithFolderCheck } from '../storage/disk/disk-rules.js'
 import { LIMIT_NAMES, resolveLimitOptions, type SessionLimitOptions } from '../storage/limit/limit-options.js'
 import {
   BACKUP_COPIES_MAX,
@@ -62,7 +61,7 @@ export interface ResolvedSessionsOptions {
   /** See `BackendContext`. */
   readonly ackTimeoutMs?: number | undefined
   /** Undefined: the sessions end with the last member. */
-  readonly storage: (SessionStorage & WithFolderCheck) | undefined
+  readonly storage: SessionStorage | undefined
   /** Unset: a member always serves. */
   readonly quorum?: number
 }

@@ -38,12 +38,6 @@ export interface DiskStorageOptions {
   readonly maxBytes?: number
 }
 
-/** A storage with a folder of its own. Only a member that uses it makes the check, so a client needs no access to the folder. */
-export interface WithFolderCheck {
-  /** Rejects with an InvalidOptionError. */
-  readonly checkFolder?: () => Promise<void>
-}
-
 const YEAR_MS = 31_536_000_000
 
 /** In a file of their own, so that `createCluster` can check `persist` without loading the storage. */

@@ -2,7 +2,7 @@ import { ClassicLevel } from 'classic-level'
 import type { SessionStorage } from '../../replication/record-persistence.js'
 import { Disk } from './disk.js'
 import { diskDepsOf } from './disk-options.js'
-import type { DiskStorageOptions, WithFolderCheck } from './disk-rules.js'
+import type { DiskStorageOptions } from './disk-rules.js'
 import { checkFolder } from './folder-check.js'
 import { useLevel } from './level-package.js'
 
@@ -25,9 +25,8 @@ export function diskStorage(options: DiskStorageOptions): SessionStorage {
   useLevel(ClassicLevel)
   const deps = diskDepsOf(options)
   const { path } = options
-  const storage: SessionStorage & WithFolderCheck = {
+  return {
     checkFolder: () => checkFolder(path, 'sessions.storage'),
     open: clock => new Disk({ ...deps, clock }),
   }
-  return storage
 }

@@ -181,7 +181,7 @@ test('a refused folder ends a server with a lazy cluster, and tribeline server',
     '--disk',
     file,
   ])
-  await server.said(/must be a folder that this process can write/)
+  await server.said(/--disk must be a folder that this process can write/)
   t.not(await server.ended, 0)
 })
 
