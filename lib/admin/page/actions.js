@@ -10,6 +10,8 @@ const UNAUTHORIZED = 401
 /** Both exceed the time for which a member waits for the others. */
 const GET_MS = 10_000
 const POST_MS = 60_000
+/** No pointer can answer a question for this long, which exceeds the usual time of a double click or tap. */
+const OPENING_MS = 600
 const LOG_IN = 'If your login has expired, reload the page to log in again'
 
 /**
@@ -56,23 +58,43 @@ export async function act(question, yes, run, field) {
   part('confirm-yes').textContent = visible(yes)
   if (field !== undefined) part('confirm-text').after(field)
   dialog.returnValue = 'no'
+  dialog.classList.add('opening')
+  const timer = setTimeout(() => dialog.classList.remove('opening'), OPENING_MS)
   dialog.showModal()
   await closed()
+  clearTimeout(timer)
   field?.remove()
   if (dialog.returnValue !== 'yes') return
   part('notice').textContent = ''
+  const waiting = element('div', `${yes}: waiting for the members …`)
+  part('waiting').append(waiting)
   try {
     await run()
   } catch (error) {
     part('notice').textContent = messageOf(error)
     part('notice').scrollIntoView({ block: 'nearest' })
   }
+  waiting.remove()
 }
 
-/** Cancels an open question and removes the last failure, because both belong to the view that the user has left. */
+/** Cancels an open question and removes the last failure, because both belong to the view or the search that the user has left. */
 export function dismiss() {
   dialog.close()
   part('notice').textContent = ''
 }
 
 part('confirm-no').addEventListener('click', () => dialog.close())
+// A question can open under the pointer, and the system may allow a double click more time than OPENING_MS.
+dialog.addEventListener(
+  'click',
+  event => {
+    if (event.detail < 2) return
+    event.preventDefault()
+    event.stopPropagation()
+  },
+  { capture: true },
+)
+// A held key would answer the question that it has opened.
+addEventListener('keydown', event => {
+  if (event.key === 'Enter' && event.repeat) event.preventDefault()
+})

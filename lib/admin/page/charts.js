@@ -5,7 +5,7 @@ const POINTS_MAX = 1_800
 
 /** A line chart over time. It draws nothing if uPlot is not loaded. */
 export class Chart {
-  /** @type {[number[], number[]]} */
+  /** @type {[number[], (number | null)[]]} */
   #data = [[], []]
   /** @type {import('uplot') | undefined} */
   #plot
@@ -73,7 +73,7 @@ export class Chart {
 
   /**
    * @param {number} atMs
-   * @param {number} value
+   * @param {number | null} value null leaves a gap
    */
   add(atMs, value) {
     const [times, values] = this.#data

@@ -12,6 +12,8 @@ import { addressOfKeys } from './views.js'
 const KINDS = ['map', 'counters', 'presence']
 /** The REST API refuses a longer `match`. It counts code points. */
 const MATCH_LENGTH_MAX = 256
+/** The status 404 does not tell, because a name whose members do not respond has it too. */
+const NO_SUCH_KEY = 'There is no such key any more'
 
 const form = /** @type {HTMLFormElement} */ (part('find-keys'))
 const names = /** @type {HTMLSelectElement} */ (form.querySelector('select'))
@@ -182,9 +184,10 @@ function keyRow({ kind, name }, listed, sizeTitle) {
 
 /**
  * @param {HTMLElement} place
- * @param {object} request
+ * @param {KeysName & { key: string }} request
  */
 async function showValue(place, request) {
+  const rows = rowsOf(request.key)
   try {
     /** @type {import('../keys/key-admin.js').KeyItems} */
     const { items } = await ask('api/read-key', request)
@@ -199,7 +202,8 @@ async function showValue(place, request) {
     place.replaceChildren(shown)
     shown.focus()
   } catch (error) {
-    place.replaceChildren(element('span', messageOf(error)))
+    if (messageOf(error) === NO_SUCH_KEY) removeRows(rows, NO_SUCH_KEY)
+    else place.replaceChildren(element('span', messageOf(error)))
   }
 }
 
@@ -222,17 +226,35 @@ function jsonOf(value) {
  * @param {string} key its exact spelling
  */
 async function deleteKey(kind, name, key) {
-  const rows = [...part('keys-rows').querySelectorAll('tr')]
+  const rows = rowsOf(key)
   try {
     /** @type {import('../keys/key-admin.js').KeyChange} */
     const { confirmed, problems } = await ask('api/delete-keys', { kind, name, keys: [key] })
-    // Counters have a row for each window.
-    for (const row of rows) if (row.dataset.key === key) row.remove()
-    part('keys-table').hidden = part('keys-rows').childElementCount === 0
-    say(confirmed ? 'The key is deleted on all members' : `The key is deleted, but ${problems.join('; ')}`, !confirmed)
+    if (confirmed) removeRows(rows, 'The key is deleted on all members')
+    else removeRows(rows, `The key is deleted, but ${problems.join('; ')}`, true)
   } catch (error) {
-    say(messageOf(error), true)
+    if (messageOf(error) === NO_SUCH_KEY) removeRows(rows, NO_SUCH_KEY)
+    else say(messageOf(error), true)
   }
+}
+
+/**
+ * The rows of a key. Counters have one for each window.
+ *
+ * @param {string} key its exact spelling
+ */
+function rowsOf(key) {
+  return [...part('keys-rows').querySelectorAll('tr')].filter(row => row.dataset.key === key)
+}
+
+/**
+ * @param {readonly HTMLElement[]} rows
+ * @param {string} reason
+ */
+function removeRows(rows, reason, isProblem = false) {
+  for (const row of rows) row.remove()
+  if (part('keys-rows').childElementCount === 0) part('keys-table').hidden = true
+  say(reason, isProblem)
 }
 
 /**

@@ -11,6 +11,7 @@ import { bytes, element, part, placesOf, rounded, rowOf, span, visible } from '.
  */
 
 const CONFLICT = 409
+const UNKNOWN = 'unknown'
 
 const sessionsChart = new Chart(part('sessions-chart'), 'Sessions')
 const writesChart = new Chart(part('writes-chart'), 'Writes per second')
@@ -47,10 +48,11 @@ export function updateOverview(report) {
   const { members, sessions, writesPerSecond } = report
   const database = members.find(({ status }) => status?.database)?.status?.database?.product
   part('sessions-label').textContent = database ? `Sessions in use (all are in ${database})` : 'Sessions'
-  part('sessions').textContent = sessions.toLocaleString()
-  part('writes').textContent = rounded(writesPerSecond)
-  sessionsChart.add(report.atMs, sessions)
-  writesChart.add(report.atMs, writesPerSecond)
+  const hasTotals = members.some(({ status }) => status !== undefined)
+  part('sessions').textContent = hasTotals ? sessions.toLocaleString() : UNKNOWN
+  part('writes').textContent = hasTotals ? rounded(writesPerSecond) : UNKNOWN
+  sessionsChart.add(report.atMs, hasTotals ? sessions : null)
+  writesChart.add(report.atMs, hasTotals ? writesPerSecond : null)
   memberTable.show(members)
   showRebalancing(members.filter(({ status }) => status?.rebalancing !== undefined))
   showForeign(report)
@@ -59,12 +61,13 @@ export function updateOverview(report) {
 }
 
 /**
- * Keeps only the names and addresses of the members, because their states may have changed.
+ * Keeps only the names and addresses of the members, because their states and the totals may have changed.
  *
  * @param {readonly MemberReport[]} members of the last report
  */
 export function showUnknownStates(members) {
-  memberTable.show(members.map(member => ({ ...member, status: undefined, problem: 'unknown' })))
+  memberTable.show(members.map(member => ({ ...member, status: undefined, problem: UNKNOWN })))
+  for (const total of ['sessions', 'writes']) part(total).textContent = UNKNOWN
 }
 
 /** @param {Report} report */
@@ -208,7 +211,7 @@ async function drain({ id, name }) {
       await ask('api/drain', { member: id, ifSafe: true })
     } catch (error) {
       if (!(error instanceof Error) || error.cause !== CONFLICT) throw error
-      await act(`${error.message}. It is still in service.`, 'Drain anyway', () =>
+      void act(`${error.message}. It is still in service.`, 'Drain anyway', () =>
         ask('api/drain', { member: id, ifSafe: false }),
       )
     }

@@ -4,7 +4,7 @@ import { refreshEvents } from './events.js'
 import { problemCount, showFailure, updateHealth } from './health.js'
 import { openKeys, updateKeys } from './keys.js'
 import { loadHistory, showUnknownStates, updateOverview } from './overview.js'
-import { updateSessions } from './sessions.js'
+import { repeatSearch, updateSessions } from './sessions.js'
 import { part, time, visible } from './text.js'
 import { currentAddress, focusView, showView, titleOf } from './views.js'
 
@@ -71,6 +71,7 @@ function followAddress() {
   const { view, keysName } = currentAddress()
   showView(view, maySeeKeys)
   showTitle()
+  if (view === 'sessions') repeatSearch()
   if (view === 'keys' && maySeeKeys === true) openKeys(keysName)
   if (view === 'events') void refreshEvents()
 }

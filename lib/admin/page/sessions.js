@@ -1,5 +1,5 @@
 // @ts-check
-import { act, ask, messageOf } from './actions.js'
+import { act, ask, dismiss, messageOf } from './actions.js'
 import { ago, element, isolated, part, placesOf, rowOf, spelled, time, visible } from './text.js'
 
 /**
@@ -31,22 +31,32 @@ export function updateSessions(report) {
   part('with-attributes').hidden = !permissions.includes('attributes')
 }
 
+/** Repeats the last search, whose result may be out of date. */
+export function repeatSearch() {
+  if (searched !== undefined) void find(searched)
+}
+
 /** The search that the form describes. */
 function queryOfForm() {
   const fields = new FormData(form)
-  // A whole id is a secret, and URLs are written to logs. A signed cookie begins with `s:`.
+  // A signed cookie begins with `s:`.
   const idPrefix = String(fields.get('idPrefix'))
     .trim()
     .replace(/^s(:|%3A)/i, '')
-    .slice(0, permissions.includes('attributes') ? ID_LETTERS : SHOWN_LETTERS)
   return { principal: String(fields.get('principal')), idPrefix, attributes: String(fields.get('attributes') ?? '') }
 }
 
 /**
+ * Asks for no more than the present permissions allow.
+ *
  * @param {Query} query
  * @returns {Promise<SessionList>}
  */
-function listOf(query) {
+function listOf({ principal, idPrefix, attributes }) {
+  // A whole id is a secret, and URLs are written to logs.
+  const query = permissions.includes('attributes')
+    ? { principal, idPrefix: idPrefix.slice(0, ID_LETTERS), attributes }
+    : { principal, idPrefix: idPrefix.slice(0, SHOWN_LETTERS) }
   const given = Object.entries(query).filter(([, value]) => value !== '')
   return ask(`api/sessions?${new URLSearchParams([['limit', '20'], ...given])}`)
 }
@@ -79,7 +89,7 @@ async function find(query, isTyped = false) {
  * @param {object} body
  */
 function change(path, body) {
-  return ask(path, body).finally(() => void (searched && find(searched)))
+  return ask(path, body).finally(repeatSearch)
 }
 
 /** @param {string} text */
@@ -109,9 +119,11 @@ function showSessions({ sessions, more, problems }, user) {
 async function logOut(principal) {
   /** @type {import('../admin-service.js').EndUserResult} */
   const { sessions, confirmed } = await change('api/end-user', { principal })
-  if (!confirmed)
-    throw new Error('Some members have not confirmed the logout, so the user may still be logged in there')
-  if (sessions === 0) throw new Error('This user had no session. To see the names of the users, search without a name')
+  // The warnings name the user, because another search may have begun meanwhile.
+  const user = spelled(principal)
+  if (!confirmed) throw new Error(`Some members have not confirmed the logout, so ${user} may still be logged in there`)
+  if (sessions === 0)
+    throw new Error(`The user ${user} had no session. To see the names of the users, search without a name`)
 }
 
 /** @param {MergedSession} session */
@@ -141,5 +153,6 @@ function sessionRow(session) {
 
 form.addEventListener('submit', event => {
   event.preventDefault()
+  dismiss()
   void find(queryOfForm(), true)
 })

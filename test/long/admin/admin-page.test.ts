@@ -610,7 +610,7 @@ inBrowser('a logout says if it has ended nothing, or is not confirmed', async (t
   await goTo(page, 'Sessions')
   await findUser(page, 'Ann')
   await confirm(page, 'Log out Ann everywhere', 'Log out')
-  await page.getByRole('alert').getByText('This user had no session').waitFor()
+  await page.getByRole('alert').getByText('The user Ann had no session').waitFor()
   b.channel.destroy()
   await page.getByText('b is missing').waitFor()
   await findUser(page, 'ann')
