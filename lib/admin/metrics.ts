@@ -49,7 +49,8 @@ export async function metricsText(
     }
   }
   for (const { name, help, read } of scope === 'cluster' ? [...CLUSTER_METRICS, PROBLEMS] : [PROBLEMS]) {
-    new Gauge({ name: PREFIX + name, help, registers }).set(read(report))
+    const value = read(report)
+    if (value !== undefined) new Gauge({ name: PREFIX + name, help, registers }).set(value)
   }
   return { type: registry.contentType, text: `${await registry.metrics()}\n${ackLatencyText(members.values())}` }
 }

@@ -23,9 +23,11 @@ export interface GroupView {
   readonly unreachable: readonly string[]
   /**
    * The listed addresses and names that have failed for a while, each with its response. Unset once this member has met a server
-   * of another host, because one peer names the rest, and a list may have spare entries.
+   * of another host, because one peer names the rest.
    */
   readonly unmetPeers: string | undefined
+  /** Unset without `membership.members`, and once this member has left. */
+  readonly listedHosts: ListedHostsReport | undefined
   /** Set if this member has guessed the wrong address, or cannot announce it by multicast: a sentence without its name. */
   readonly addressProblem: string | undefined
   /** Whether this member has synchronized with the group's clock. */
@@ -61,4 +63,12 @@ export interface DiscoveryFailure {
   readonly peer: string
   /** With `dns failure`: the members to which the other names and addresses have led. */
   readonly found?: readonly MemberId[]
+}
+
+/** The hosts of `membership.members`, as one member sees them. A host that has only just been left is in neither list. */
+export interface ListedHostsReport {
+  /** It is a server on these hosts, or is connected to one. */
+  readonly reached: readonly string[]
+  /** It has reached no server on these hosts for a while. */
+  readonly empty: readonly string[]
 }

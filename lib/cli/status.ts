@@ -2,7 +2,7 @@ import { countOf, durationOf, numberOf } from '../admin/figures.js'
 import type { ClusterReport } from '../admin/index.js'
 import type { LimitReport } from '../admin/limit-report.js'
 import type { MemberReport } from '../admin/report.js'
-import { ADDRESS_REMEDY } from '../admin/report.js'
+import { ADDRESS_REMEDY, hasTotals } from '../admin/report.js'
 import type { MemberStatus } from '../admin/requests.js'
 import type { RealtimeReport, SharedReport } from '../admin/shared-report.js'
 import { sleep } from '../base/runtime/time-limit.js'
@@ -139,9 +139,11 @@ function textOf(report: ClusterReport, terminal: Terminal): string {
   const { members, problems, sessions, writesPerSecond, limits } = report
   const shared = [...(report.shared ?? []), ...(report.realtime ?? [])]
   const verdict = problems.length === 0 ? terminal.style('green', 'All is well') : terminal.style('red', 'Problems')
-  const rate = `${writesPerSecond.toFixed(1)} writes per second`
+  const totals = hasTotals(report)
+    ? `${countOf(sessions, 'session')}, ${writesPerSecond.toFixed(1)} writes per second`
+    : 'an unknown number of sessions'
   return [
-    `${verdict}: ${countOf(members.length, 'member')}, ${countOf(sessions, 'session')}, ${rate}`,
+    `${verdict}: ${countOf(members.length, 'member')}, ${totals}`,
     ...problems.map(problem => `  ${terminal.style('red', printable(problem))}`),
     ...foreignLines(report),
     ...migrationLines(report),

@@ -16,6 +16,7 @@ export const SMALL_GROUP: GroupView = {
   unmet: [],
   unreachable: [],
   unmetPeers: undefined,
+  listedHosts: undefined,
   addressProblem: undefined,
   clockSettled: true,
   viewHash: () => '',

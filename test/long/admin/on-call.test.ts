@@ -53,6 +53,22 @@ const LIMITERS: Readonly<
   ],
 }
 
+test('while all members hang, status and the metrics do not claim that there are no sessions', async t => {
+  const site = new Site(() => {})
+  await site.begin(['a', 'worker'])
+  site.node('a').sessions.create()
+  const metrics = async () =>
+    (await site.done(metricsText(AdminService.of(site.node('worker')), { scope: 'cluster' }))).text
+  const status = startCommand(site, 'status', '--watch')
+  await site.runUntil(() => status.out().includes('1 member, 1 session'), { within: 60_000 })
+  t.regex(await metrics(), /^tribeline_cluster_sessions 1$/m)
+  site.pause('a')
+  t.notRegex(await metrics(), /^tribeline_cluster_sessions /m)
+  await site.run(10_000)
+  t.regex(status.out(), /Problems: 1 member, an unknown number of sessions/)
+  t.notRegex(status.out().split('1 session').at(-1)!, / 0 sessions/)
+})
+
 for (const [limiter, [key, open]] of Object.entries(LIMITERS)) {
   test(`${limiter}: two commands lift a block, and it stays lifted after a crash of all members`, async t => {
     const site = new Site(open, { persist: true })

@@ -15,6 +15,8 @@ export interface DiscoveryHandlers {
 export interface Discovery {
   /** Names whose look-up has had no definite result yet. */
   readonly unanswered?: ReadonlySet<string>
+  /** The addresses and names on each of which a server should run, without their ports. */
+  readonly hosts?: readonly string[]
   /** Searches once. Calls the handlers at once or later, for each result. */
   find(handlers: DiscoveryHandlers): void
 }

@@ -18,6 +18,8 @@ type Name = Pick<WrittenAddress, 'host' | 'port'>
  */
 export class ListedMembers implements Discovery {
   readonly unanswered: Set<string>
+  /** Not those of `dns`: a platform lists what it runs, and a cached answer has servers that are gone for good. */
+  readonly hosts: readonly string[]
   readonly #network: Pick<Network, 'lookup' | 'services'>
   readonly #addresses: readonly Endpoint[]
   readonly #names: readonly Name[]
@@ -35,6 +37,7 @@ export class ListedMembers implements Discovery {
   ) {
     this.#network = network
     const all = members.map(parseEndpoint)
+    this.hosts = all.map(({ host }) => host)
     this.#addresses = all.filter(({ host }) => isAddress(host))
     this.#names = [...all.filter(({ host }) => !isAddress(host)), ...[dns].flat().map(parseName)]
     this.unanswered = new Set(this.#names.map(nameText))

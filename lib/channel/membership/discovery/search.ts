@@ -10,17 +10,15 @@ import { onOwnHost } from '../own-address.js'
 import type { Discovery } from './discovery.js'
 import { FailedDials } from './failed-dials.js'
 import { type IsolationDeps, IsolationDetector } from './isolation-detector.js'
+import { ListedHosts, type ListedHostsDeps } from './listed-hosts.js'
 import { isVacant, NextPorts, type NextPortsDeps, portsAfter } from './next-ports.js'
 import { UnansweredDials } from './unanswered-dials.js'
 import { type UnjoinedDeps, UnjoinedPeers } from './unjoined-peers.js'
 
-interface SearchDeps extends IsolationDeps, UnjoinedDeps, Pick<NextPortsDeps, 'guess'> {
+interface SearchDeps extends IsolationDeps, ListedHostsDeps, UnjoinedDeps, Pick<NextPortsDeps, 'guess'> {
   readonly random: Random
   /** Unset: nobody is asked. */
   readonly discovery: Discovery | undefined
-  members(): readonly Member[]
-  /** The addresses of this host's network interfaces. */
-  ownAddresses(): readonly string[]
   running(): boolean
   /** Asks at an address who is there. The response makes no member. */
   ask(endpoint: Endpoint, settled: (response: DialResult) => void): void
@@ -54,6 +52,7 @@ const debug = debugging('tribeline:membership')
  */
 export class Search {
   readonly unjoined: UnjoinedPeers
+  readonly hosts: ListedHosts
   readonly #deps: SearchDeps
   readonly #isolation: IsolationDetector
   readonly #book: DialBook
@@ -68,6 +67,7 @@ export class Search {
   constructor(deps: SearchDeps) {
     this.#deps = deps
     this.unjoined = new UnjoinedPeers(deps)
+    this.hosts = new ListedHosts(deps)
     this.#isolation = new IsolationDetector(deps)
     this.#unanswered = new UnansweredDials(deps.random)
     this.#failed = new FailedDials({ clock: deps.clock, probe: deps.probe, redial: this.#redial })
@@ -91,10 +91,14 @@ export class Search {
   start(): void {
     const { after, clock, discovery, local } = this.#deps
     if (discovery === undefined) return
+    this.hosts.expect(discovery.hosts ?? [])
     if (this.#earlier) this.#listed(EARLIER, clock.monotonic() < this.#earlier.untilMs ? this.#earlier.peers : [])
     discovery.find({
       found: (endpoints, asked) => {
-        if (asked !== undefined) this.#isolation.resolved(asked)
+        if (asked !== undefined) {
+          this.#isolation.resolved(asked)
+          this.hosts.resolved(asked, endpoints)
+        }
         // An answer that lists this member is new, so it replaces the earlier one.
         if (this.#earlier && asked !== undefined && endpoints.some(({ host }) => host === local().host)) {
           this.#earlier = undefined
@@ -250,13 +254,14 @@ export class Search {
     this.#unanswered.finished(endpoint, outcome, this.#deps.clock.monotonic())
     this.#isolation.responded(endpoint, outcome)
     if (response.kind === 'welcome') this.#met(endpoint, response.welcome)
-    else if (isSelf(response)) this.#checkOwnAddress()
+    else if (isSelf(response)) this.#metSelf(endpoint)
     else debug('%s was asked for members: %s', addressText(endpoint), reasonOf(response))
   }
 
   /** Another address has led to this member. If the one that it announces is listed too, it may belong to a peer. */
-  #checkOwnAddress(): void {
+  #metSelf(endpoint: Endpoint): void {
     const local = this.#deps.local()
+    this.hosts.met(endpoint, local)
     if (this.#failed.listedAmong([local]).length === 0) return
     // A failure means nothing: many hosts cannot reach their own address behind NAT.
     this.#deps.ask(local, response => {
@@ -269,6 +274,7 @@ export class Search {
     if (endpointKey(member) === endpointKey(local)) {
       this.#isolation.noticed(endpoint, `is ${member.name}, which announces the address of this member`)
     }
+    this.hosts.met(endpoint, member)
     this.unjoined.signed(member, endpoint)
     // It responded at the address it announces, so earlier failures there are over.
     this.#deps.hint(member, endpointKey(member) === endpointKey(endpoint) ? 'greeted' : 'reported')
