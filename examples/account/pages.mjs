@@ -20,8 +20,8 @@ const page = (title, body) => `<!doctype html>
   li { padding: 0.6rem 0; border-bottom: 1px solid #d0d7de }
   button:disabled { opacity: 0.6; cursor: progress }
   small, #socket { display: block; margin: 0; color: #59636e }
-  form [role] { margin: 0.75rem 0; padding: 0.5rem 0.75rem; border-radius: 6px; color: #116329; background: #dafbe1 }
-  form [role="alert"] { color: #a40e26; background: #ffebe9 }
+  .message { margin: 0.75rem 0; padding: 0.5rem 0.75rem; border-radius: 6px; color: #116329; background: #dafbe1 }
+  .message[role="alert"] { color: #a40e26; background: #ffebe9 }
 </style>
 <script>
   // After a double click, the browser would drop the first response, although the server has acted on its request.
@@ -38,7 +38,7 @@ const form = (action, fields, button) =>
   `<form method="post" action="${action}">${fields}<button>${button}</button></form>`
 const password = (label, name, attributes = 'autocomplete="current-password"') =>
   `<label>${label} <input type="password" name="${name}" ${attributes} required></label>`
-const message = (role, text) => (text === undefined ? '' : `<p role="${role}">${escaped(text)}</p>`)
+const message = (role, text) => (text === undefined ? '' : `<p class="message" role="${role}">${escaped(text)}</p>`)
 
 export function loginPage({ error, user = '', remembers = false } = {}) {
   const fields = `${message('alert', error)}
@@ -61,7 +61,7 @@ function deviceItem({ name, idleMs, handle, isCurrent }) {
   return `<li><div>${escaped(name)}<small>${use}</small></div>${end}</li>`
 }
 
-export function accountPage(user, devices, isComplete, { error, notice } = {}) {
+export function accountPage(user, devices, isComplete, { error, notice, deviceError } = {}) {
   const fields = `${message('alert', error)}${message('status', notice)}
     ${password('Current password', 'current')}
     ${password('New password', 'password', `autocomplete="new-password" minlength="${PASSWORD_LENGTH_MIN}"`)}`
@@ -69,6 +69,7 @@ export function accountPage(user, devices, isComplete, { error, notice } = {}) {
     `Account of ${user}`,
     `<header><p role="status" id="socket">Connecting</p>${form('/logout', '', 'Log out')}</header>
     <h2>Devices</h2>
+    ${message('alert', deviceError)}
     <ul>${devices.map(deviceItem).join('')}</ul>
     ${isComplete ? '' : '<p>Some devices may be missing. Try again later.</p>'}
     <h2 id="password">Password</h2>

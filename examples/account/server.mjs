@@ -1,5 +1,5 @@
 /** An account page with devices and a password change. See "Account page" in ../README.md. */
-import { hash } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
 import express from 'express'
 import { Server } from 'socket.io'
 import { createCluster, readSecrets } from 'tribeline'
@@ -34,14 +34,17 @@ const sessions = session({
 
 /** Prevents cross-site request forgery. Browsers send `Origin` with each POST and each WebSocket. */
 const isSameOrigin = ({ headers }) => URL.parse(headers.origin ?? '')?.host === (headers.host ?? '')
-/** A session id is a secret, so the page gets only its hash. */
-const handleOf = id => hash('sha256', id)
+/** Stands for a session on the page. Its id will not do, because that is a secret, and can change. */
+const handleOf = createdAt => String(createdAt)
+/** A random value that tells which logins have come from one browser. It gives no access. */
+const browserOf = req => /(?:^|; )browser=([\w-]{36})/.exec(req.headers.cookie ?? '')?.[1]
 const wrong = what => `The ${what} is wrong, or there were too many attempts.`
 
 async function logIn(req, user, remembers) {
   // With a list, even the same user gets a new session, without the earlier lifetime and confirmation.
   await sessionOf(req).login(user, { keep: [] })
   req.session.device = deviceName(req.get('user-agent'))
+  req.session.browser = browserOf(req)
   if (remembers) req.session.cookie.maxAge = REMEMBER_MS
 }
 
@@ -53,12 +56,18 @@ app.use((req, res, next) => {
 })
 app.use(express.urlencoded(), sessions)
 
+const loginPageAgain = ({ body }, error) =>
+  loginPage({ error, user: String(body?.user ?? ''), remembers: body?.remember !== undefined })
+
 app.post('/login', async (req, res) => {
   const { user, password, remember } = req.body ?? {}
-  const remembers = remember !== undefined
   if (!(await passwords.check(user, password)))
-    return res.status(401).send(loginPage({ error: wrong('name or password'), user: String(user ?? ''), remembers }))
-  await logIn(req, user, remembers)
+    return res.status(401).send(loginPageAgain(req, wrong('name or password')))
+  // The user has stopped the request, and may have repeated it on another member.
+  if (req.socket.destroyed) return
+  // Each login gets its own sign-on. Otherwise `endStoppedLogins` would end that of the current session too.
+  if (sessionOf(req).principal !== undefined) await sessionOf(req).logout()
+  await logIn(req, user, remember !== undefined)
   res.redirect(303, '/')
 })
 
@@ -71,18 +80,32 @@ app.post('/logout', async (req, res) => {
 app.use((req, res, next) => {
   req.user = sessionOf(req).principal
   if (req.user !== undefined) return next()
+  if (browserOf(req) === undefined) res.cookie('browser', randomUUID(), { httpOnly: true, sameSite: 'lax' })
   res.status(401).send(loginPage())
 })
 
 async function accountOf(req, messages) {
   const { sessions, isComplete } = await cluster.users.listSessions(req.user)
-  const describe = async ({ id, idleMs }) => {
+  const describe = async ({ id, idleMs, createdAt }) => {
     // With `manager: 'backup'` or a database, this fetches the session. It does not count as a use.
     await cluster.sessions.peek(id)
-    const name = cluster.sessions.find(id)?.get('device') ?? 'Another application'
-    return { name, idleMs, handle: handleOf(id), isCurrent: id === sessionOf(req).id }
+    const found = cluster.sessions.find(id)
+    const [name, browser] = [found?.get('device') ?? 'Another application', found?.get('browser')]
+    return { id, name, browser, idleMs, handle: handleOf(createdAt), isCurrent: id === sessionOf(req).id }
   }
-  return accountPage(req.user, await Promise.all(sessions.map(describe)), isComplete, messages)
+  const devices = await endStoppedLogins(await Promise.all(sessions.map(describe)))
+  return accountPage(req.user, devices, isComplete, messages)
+}
+
+/**
+ * A login that the user has stopped leaves a session whose cookie has never arrived. Only a later request shows which of a
+ * browser's sessions it has kept. Returns the remaining devices.
+ */
+async function endStoppedLogins(devices) {
+  const browser = devices.find(({ isCurrent }) => isCurrent)?.browser
+  const stopped = devices.filter(device => browser !== undefined && device.browser === browser && !device.isCurrent)
+  await Promise.all(stopped.map(({ id }) => cluster.users.end(id)))
+  return devices.filter(device => !stopped.includes(device))
 }
 
 app.get('/', async (req, res) => {
@@ -111,8 +134,12 @@ function needsConfirmation(req, res, next) {
 app.post('/devices/end', needsConfirmation, async (req, res) => {
   // Only this user's sessions are searched, so the handle of somebody else's ends nothing.
   const { sessions } = await cluster.users.listSessions(req.user)
-  const device = sessions.find(({ id }) => handleOf(id) === req.body?.handle)
-  if (device !== undefined) await cluster.users.end(device.id)
+  const device = sessions.find(({ createdAt }) => handleOf(createdAt) === req.body?.handle)
+  if (device === undefined)
+    return res
+      .status(404)
+      .send(await accountOf(req, { deviceError: 'That device was not found. Check the list again.' }))
+  await cluster.users.end(device.id)
   res.redirect(303, '/')
 })
 
@@ -131,6 +158,16 @@ app.post('/password', async (req, res) => {
     outcome === 'met' ? 'and your other devices are logged out' : 'but other devices may stay logged in for a while'
   req.session.notice = `Your password has changed, ${others}.`
   res.redirect(303, '/')
+})
+
+// While another member hangs, a call can fail, such as the count of the attempts at a password.
+app.use((failure, req, res, next) => {
+  if (failure.retriable !== true) return next(failure)
+  const error = 'The server is busy. Please try again in a moment.'
+  res.status(503)
+  if (req.user === undefined) res.send(loginPageAgain(req, error))
+  else if (req.path === '/confirm') res.send(confirmPage(error))
+  else res.send(accountPage(req.user, [], false, req.path === '/password' ? { error } : { deviceError: error }))
 })
 
 const server = app.listen(process.env.PORT ?? 8080)

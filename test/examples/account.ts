@@ -9,8 +9,9 @@ import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
+import { request } from 'node:http'
 import { pathToFileURL } from 'node:url'
-import type { Page } from 'playwright-core'
+import type { Page, Request } from 'playwright-core'
 import { launchChromium } from './chromium.js'
 
 const PATIENCE_MS = 60_000
@@ -44,7 +45,7 @@ async function doubleClick(page: Page, button: string, fields: Record<string, st
   await fill(page, fields)
   const box = (await page.getByRole('button', { name: button }).boundingBox())!
   let posts = 0
-  page.on('request', request => (posts += Number(request.method() === 'POST')))
+  page.on('request', one => (posts += Number(one.method() === 'POST')))
   const [sent, loaded] = [page.waitForEvent('request'), page.waitForEvent('load')]
   children[0]!.kill('SIGSTOP')
   await page.mouse.click(box.x + 5, box.y + 5)
@@ -53,6 +54,22 @@ async function doubleClick(page: Page, button: string, fields: Record<string, st
   children[0]!.kill('SIGCONT')
   await loaded
   return posts
+}
+
+/** Submits the login form, and stops the request when the server has acted on it, so that the browser gets no cookie. */
+async function stopLogin(page: Page, fields: Record<string, string>): Promise<void> {
+  await fill(page, fields)
+  const handled = Promise.withResolvers<Response>()
+  const forward = async (sent: Request): Promise<Response> => {
+    const { origin = '', cookie = '', 'content-type': type = '' } = await sent.allHeaders()
+    const headers = { origin, cookie, 'content-type': type }
+    return await fetch(sent.url(), { method: 'POST', headers, body: sent.postData(), redirect: 'manual' })
+  }
+  await page.route('**/login', route => handled.resolve(forward(route.request())), { times: 1 })
+  const session = await page.context().newCDPSession(page)
+  await page.getByRole('button', { name: 'Log in' }).click({ noWaitAfter: true })
+  assert.equal((await handled.promise).status, 303)
+  await session.send('Page.stopLoading')
 }
 
 async function submit(page: Page, button: string, fields: Record<string, string> = {}): Promise<string | null> {
@@ -71,6 +88,16 @@ async function logIn(url: string, userAgent: string, Name: string, remembers = f
   await page.getByText('Online').waitFor()
   return page
 }
+
+/** Shows what the server `a` has sent earlier, as an old tab would. */
+async function showAgain(page: Page, body: string): Promise<void> {
+  await page.route(`${a}/`, route => route.fulfill({ contentType: 'text/html', body }), { times: 1 })
+  await page.goto(a)
+}
+
+/** Sends a form with the cookies of a page, as another tab would. */
+const post = (page: Page, url: string, form: Record<string, string>) =>
+  page.request.post(url, { headers: { origin: new URL(url).origin }, form })
 
 const cookieOf = async (page: Page, name = 'connect.sid') =>
   (await page.context().cookies()).find(one => one.name === name)!
@@ -174,6 +201,69 @@ const session = await ofBob.context().newCDPSession(ofBob)
 await Promise.all([ofBob.waitForRequest('**/logout'), ofBob.getByText('Log out').click({ noWaitAfter: true })])
 await session.send('Page.stopLoading')
 await ofBob.getByRole('button', { name: 'Log out', disabled: false }).waitFor()
+
+// A login that is stopped and repeated is one device, also from an old form in a browser that is logged in.
+// The example allows each user ten attempts a minute, and these steps come close to that.
+const BOB = { Name: 'bob', Password: FIRST }
+const desktop = await browser.newPage({ userAgent: 'Firefox/140.0', viewport: { width: 400, height: 700 } })
+desktop.setDefaultTimeout(PATIENCE_MS)
+await desktop.goto(a)
+const form = await desktop.content()
+for (const openAgain of [() => desktop.goto(b), async () => {}]) {
+  await showAgain(desktop, form)
+  await stopLogin(desktop, BOB)
+  await openAgain()
+  assert.equal(await submit(desktop, 'Log in', BOB), 'Account of bob')
+  await ofBob.goto(a)
+  await desktop.reload()
+  for (const page of [ofBob, desktop]) assert.equal(await page.locator('li').count(), 2)
+}
+
+// A login that is stopped during the check of its password begins no session.
+const stopped = request(`${a}/login`, {
+  method: 'POST',
+  headers: { origin: a, 'content-type': 'application/x-www-form-urlencoded' },
+}).on('error', () => {})
+await new Promise<void>(resolve => stopped.end(`user=ann&password=${SECOND}`, resolve))
+await fetch(a)
+stopped.destroy()
+for (let n = 0; n < 2; n++) await post(tablet, `${a}/login`, { user: 'nobody', password: 'takes as long' })
+await laptop.reload()
+assert.equal(await laptop.locator('li').count(), 2)
+
+// End finds a device whose id has changed since the list was loaded.
+await post(ofBob, `${a}/confirm`, { password: FIRST })
+const handles = []
+for (const url of [b, a]) {
+  await ofBob.goto(url)
+  handles.push(await ofBob.locator('[name="handle"]').inputValue())
+}
+assert.equal(handles[0], handles[1], 'each member knows the device by the same handle')
+const cookieBefore = (await cookieOf(desktop)).value
+await post(desktop, `${b}/confirm`, { password: FIRST })
+assert.notEqual((await cookieOf(desktop)).value, cookieBefore)
+const ofDesktop = await steal(desktop)
+const oldList = await ofBob.content()
+await submit(ofBob, 'End')
+assert.deepEqual(await ofDesktop(), [401])
+await showAgain(ofBob, oldList)
+await submit(ofBob, 'End')
+assert.match(String(await ofBob.getByRole('alert').textContent()), /^That device was not found/)
+await shoot(ofBob, 'not-found')
+
+// One member counts the attempts of a name. Of so many names, some belong to the member that hangs.
+children[1]!.kill('SIGSTOP')
+const responses = await Promise.all(
+  Array.from({ length: 20 }, (_, n) => post(desktop, `${a}/login`, { user: `user${n}`, password: 'wrong' })),
+)
+children[1]!.kill('SIGCONT')
+assert.deepEqual(new Set(responses.map(response => response.status())).difference(new Set([401])), new Set([503]))
+await showAgain(desktop, await responses.find(response => response.status() === 503)!.text())
+assert.match((await messagesOf(desktop)).join(), /try again/)
+assert.match(await desktop.getByLabel('Name').inputValue(), /^user\d+$/)
+await shoot(desktop, 'try-again')
+await submit(desktop, 'Log in', { Password: 'wrong' })
+assert.match((await messagesOf(desktop)).join(), /^The name or password is wrong/)
 await browser.close()
 console.log('The account page works')
 process.exit()
