@@ -31,7 +31,7 @@ for (const topology of ['delta', 'backup'] as const) {
       t.regex(await problems(group, 'two'), /^one still awaits a response from the DNS for three:4000.* 503/m)
     }
     await group.sim.run(15_000)
-    t.is(await problems(group, 'two'), '')
+    t.regex(await problems(group, 'two'), /^three is listed, but no member reaches a server there.*$/)
   })
 
   test(`${topology}: status names no wait after a healthy start, or in a rolling restart`, async t => {
