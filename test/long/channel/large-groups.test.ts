@@ -1,11 +1,7 @@
 import test from 'ava'
 import { SimulatedGroup } from '../../../bench/scale/simulated-group.js'
 import type { ClusterOptions } from '../../../lib/index.js'
-import type { Register } from '../../conformance/adapter-suite.js'
-import { IS_SHORT } from '../../helpers/seed.js'
-
-/** A short run has only the other tests, which take a few seconds together. */
-const costly: Register = IS_SHORT ? () => {} : test
+import { costly } from '../../helpers/costly.js'
 
 for (const [manager, service] of [
   ['delta', 'static'],
@@ -22,7 +18,7 @@ for (const [manager, service] of [
   })
 }
 
-test('40 members with backup that start together are ready almost as early as with delta', async t => {
+costly('40 members with backup that start together are ready almost as early as with delta', async t => {
   const { sim, names } = new SimulatedGroup(40, { sessions: { manager: 'backup' } })
   await sim.started(...names)
   t.true(sim.sim.now <= 1_500, `ready after ${sim.sim.now} ms`)

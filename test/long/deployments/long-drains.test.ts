@@ -4,6 +4,7 @@ import { TransferClient } from '../../../lib/replication/repair/transfer-client.
 import { Replica } from '../../../lib/replication/replica.js'
 import { Disk } from '../../../lib/storage/disk/disk.js'
 import { Partitions } from '../../../lib/storage/placement/partitions.js'
+import { costly } from '../../helpers/costly.js'
 import { SEED } from '../../helpers/seed.js'
 import { SimCore } from '../../helpers/sim-core.js'
 import { running, settled, start } from '../../simulation/counters.js'
@@ -212,7 +213,7 @@ test.serial('only a map that a ready member lacks gets the advice to open it', a
   )
 })
 
-test('backup: owners keep their copies until the new members have started', async t => {
+costly('backup: owners keep their copies until the new members have started', async t => {
   const group = await new SmallContainers('backup', SEED).begin(['old'])
   const { sessions } = group.sim.node('old')
   const added = named('new', 3).map(name => group.sim.start(name))
@@ -260,7 +261,7 @@ for (const [forMs, least, most] of [
   [12_000, 17, 18],
   [Infinity, 600, 600],
 ] as const) {
-  test.serial(`a drain ends after ${least} s if a copy advances for ${forMs} ms and never finishes`, async t => {
+  costly(`a drain ends after ${least} s if a copy advances for ${forMs} ms and never finishes`, async t => {
     const group = await copying('backup')
     advanceInVain(t, group, forMs)
     await group.sim.run(forMs === 0 ? 2_000 : 0)

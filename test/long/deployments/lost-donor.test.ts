@@ -1,7 +1,9 @@
 // The only old member goes away during an image. These tests have more sessions than a joining member has ranges in its seen-set.
+
 import test from 'ava'
 import { type Cluster, createCluster } from '../../../lib/index.js'
 import { SimCluster } from '../../../lib/testing/sim-cluster.js'
+import { costly } from '../../helpers/costly.js'
 import { SEED, sampleOf } from '../../helpers/seed.js'
 import { leave, settled } from '../../simulation/counters.js'
 
@@ -101,7 +103,7 @@ for (const end of sampleOf(ENDS)) {
 // A login is two writes here. With 30,000, the member gives up the image before it loses the donor.
 for (const logins of [20_000, 30_000]) {
   for (const end of sampleOf(ENDS, 1)) {
-    test(`if the donor ${end} after ${logins} logins during its image, the confirmed ones are kept`, async t => {
+    costly(`if the donor ${end} after ${logins} logins during its image, the confirmed ones are kept`, async t => {
       const join = new Join()
       const ids = await join.fill(8_000, 8_000)
       await join.start('new')

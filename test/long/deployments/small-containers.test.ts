@@ -47,15 +47,20 @@ const DEPLOYMENTS: [title: string, members: number, run: Deployment][] = [
   ],
 ]
 
+const HOLDERS = ['delta', 'backup', 'map'] as const
 const ROLLBACKS = [2, 4, 6, 8].flatMap(stops => [1_000, 6_000, 12_000].map(afterMs => [stops, afterMs] as const))
 
-for (const [at, holder] of (['delta', 'backup', 'map'] as const).entries()) {
+for (const [at, holder] of HOLDERS.entries()) {
   const rollbacks = sampleOf(ROLLBACKS, at).map((undoAt): (typeof DEPLOYMENTS)[number] => [
     `a rollback ${undoAt[1]} ms after ${undoAt[0]} pods were stopped`,
     8,
     kubernetes(undoAt),
   ])
-  for (const [title, members, run] of [...DEPLOYMENTS, ...rollbacks]) {
+  // A short run has each kind of deployment for one of the holders.
+  const sampled = [...DEPLOYMENTS.map(one => [one]), rollbacks].filter((_, turn) =>
+    sampleOf(HOLDERS, turn).includes(holder),
+  )
+  for (const [title, members, run] of sampled.flat()) {
     test(`${holder} in small containers: ${title} loses nothing`, async t => {
       for (const seed of seeds(1)) {
         const group = await new SmallContainers(holder, seed).begin(named('old', members))

@@ -1,8 +1,9 @@
 import test from 'ava'
 import { OBSTACLES } from '../../../lib/replication/image/image-format.js'
+import { costly } from '../../helpers/costly.js'
 import { contentOf, ImageGroup } from '../../unit/replication/image/image-group.js'
 
-test('a donor with too many tombstones for a short turn sends records', t => {
+costly('a donor with too many tombstones for a short turn sends records', t => {
   const group = new ImageGroup(1, { tombstonesMax: 200_000 })
   const { donor, network } = group
   network.cutOff(group.add().replica)
@@ -35,7 +36,7 @@ for (const [writes, way] of [
   [50_000, 'image'],
   [50_001, OBSTACLES.writes],
 ] as const) {
-  test(`the way of a copy during which ${writes} writes arrive`, t => {
+  costly(`the way of a copy during which ${writes} writes arrive`, t => {
     const group = new ImageGroup()
     const { donor, network, keys } = group
     const resume = group.stopAt(1_000)

@@ -1,7 +1,8 @@
 import test from 'ava'
+import { costly } from '../../helpers/costly.js'
 import { runHttpSeed } from '../../simulation/http/http-run.js'
 
-test.serial('a seed takes the same steps each time', async t => {
+costly('a seed takes the same steps each time', async t => {
   t.is((await runHttpSeed(13)).trace, (await runHttpSeed(13)).trace)
 })
 

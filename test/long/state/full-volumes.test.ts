@@ -2,6 +2,7 @@ import test from 'ava'
 import type { Cluster } from '../../../lib/index.js'
 import { KeyvTribeline } from '../../../lib/integrations/keyv/keyv.js'
 import { SimRandom } from '../../../lib/testing/sim-random.js'
+import { costly } from '../../helpers/costly.js'
 import { seeds } from '../../helpers/seed.js'
 import { PersistHosts } from '../../simulation/disk/persist-hosts.js'
 
@@ -235,7 +236,7 @@ test('a store with persist: true that has filled the volume takes sets again whe
   await t.notThrowsAsync(set('key'))
 })
 
-test('replacing the values of a large cache writes less than three times their size', async t => {
+costly('replacing the values of a large cache writes less than three times their size', async t => {
   const hosts = new SmallHosts(1, 400 * MIB)
   await hosts.started('a1')
   const { volume } = hosts.folder()
@@ -277,14 +278,14 @@ test('a burst of overwrites never leaves a store without room for its snapshot, 
   t.deepEqual([await hosts.set('a2', 'tokens', 'key 0'), hosts.storedBytes('tokens') < 11 * MIB], ['set', true])
 })
 
-test('with little room and a slow disk, snapshots follow each other closely, so that no set is rejected', async t => {
+costly('with little room and a slow disk, snapshots follow each other closely, so that no set is rejected', async t => {
   const hosts = new SmallHosts(1, 100 * MIB)
   hosts.folder().volume.syncMs = 500
   await hosts.started('a1')
   t.deepEqual([...(await hosts.write('a1', 'tokens', 1_800, 600))], ['set'])
 })
 
-test('with little room, snapshots come earlier, so that the keys stay stored', async t => {
+costly('with little room, snapshots come earlier, so that the keys stay stored', async t => {
   const hosts = new SmallHosts(1, 100 * MIB)
   await hosts.started('a1')
   t.deepEqual([...(await hosts.write('a1', 'tokens', 2_400, 600))], ['set'])
