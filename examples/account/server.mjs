@@ -91,7 +91,7 @@ async function accountOf(req, messages) {
     await cluster.sessions.peek(id)
     const found = cluster.sessions.find(id)
     const [name, browser] = [found?.get('device') ?? 'Another application', found?.get('browser')]
-    return { id, name, browser, idleMs, handle: handleOf(createdAt), isCurrent: id === sessionOf(req).id }
+    return { id, name, browser, createdAt, idleMs, handle: handleOf(createdAt), isCurrent: id === sessionOf(req).id }
   }
   const devices = await endStoppedLogins(await Promise.all(sessions.map(describe)))
   return accountPage(req.user, devices, isComplete, messages)
@@ -102,8 +102,11 @@ async function accountOf(req, messages) {
  * browser's sessions it has kept. Returns the remaining devices.
  */
 async function endStoppedLogins(devices) {
-  const browser = devices.find(({ isCurrent }) => isCurrent)?.browser
-  const stopped = devices.filter(device => browser !== undefined && device.browser === browser && !device.isCurrent)
+  const { browser, createdAt } = devices.find(({ isCurrent }) => isCurrent) ?? {}
+  // The cookie of a newer session may still be on its way.
+  const stopped = devices.filter(
+    device => browser !== undefined && device.browser === browser && device.createdAt < createdAt,
+  )
   await Promise.all(stopped.map(({ id }) => cluster.users.end(id)))
   return devices.filter(device => !stopped.includes(device))
 }

@@ -140,7 +140,7 @@ for (const adapter of adapters) {
   })
 
   check(
-    'a save that nobody awaits ends no process: too few receipts give 503, what cannot be stored is reported',
+    'a save that nobody awaits ends no process: too few receipts are an event, what cannot be stored is reported',
     async t => {
       const cluster = oneManager({ onShortfall: 'throw' })
       const errors: unknown[] = []
@@ -153,7 +153,7 @@ for (const adapter of adapters) {
         if (url === '/good') session.changeId()
         return 'sent'
       })
-      t.is((await new Browser(port).get('/good')).status, 503)
+      t.is((await new Browser(port).get('/good')).status, 503, 'the new id is not confirmed either')
       t.deepEqual([shortfalls > 0, errors.length], [true, 0])
       t.is((await new Browser(port).get('/bad')).status, 500)
       t.is(errors.join(), 'SessionValueError: The session attribute "value" cannot be stored: cannot be read')

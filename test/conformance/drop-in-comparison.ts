@@ -123,8 +123,8 @@ export async function compareWithExpressSession(t: ExecutionContext, seed: numbe
     members[0].store.onChange(() => members[0].clock.nowMs++)
     middlewares = [...members.map(cluster => ours({ cluster, ...options })), theirs(optionsOf() as never)]
     const [ourBrowser, theirBrowser] = [new Browser(port), new Browser(port)]
-    // With us, `auto` follows each request, and not only the first of a session.
-    const fixedProto = Object.values(given.cookie ?? {}).includes('auto') ? all[0]?.proto : undefined
+    // With us, `auto` also adds `Secure` to a session that began over HTTP.
+    const fixedProto = Object(given.cookie).secure === 'auto' ? all[0]?.proto : undefined
     for (const { steps, path, proto: chosen, server, streams } of all) {
       const proto = fixedProto ?? chosen
       const script = encodeURIComponent(JSON.stringify(steps.map(([step, name, value]) => ({ step, name, value }))))

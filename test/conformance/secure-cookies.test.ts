@@ -161,7 +161,6 @@ test("by default and with secure: 'auto', the cookies of the drop-in follow each
     [{}, true],
     [{ cookie: () => ({}) }, true],
     [AUTO, true],
-    [{ ...AUTO, prefix: 'shop:' }, true],
     [{ cookie: () => AUTO.cookie }, true],
     [{ ...AUTO, proxy: false }, false],
     [{ cookie: { secure: false } }, false],
@@ -174,6 +173,12 @@ test("by default and with secure: 'auto', the cookies of the drop-in follow each
       t.deepEqual(isSecure(set), [overTls && proto === 'https'], JSON.stringify([options, proto]))
     }
   }
+})
+
+test("with 'auto' and a prefix, the new session of a login over HTTPS is Secure", async t => {
+  const browser = new Browser(await expressWith(t, dropIn({ cluster: oneManager(), secret, ...AUTO, prefix: 'shop:' })))
+  for (const proto of ['http', 'https'])
+    t.deepEqual(isSecure((await browser.get('/', over(proto))).set), [proto === 'https'])
 })
 
 const BOTH_AUTO = { cookie: { secure: 'auto', sameSite: 'auto' } } as const
@@ -192,19 +197,30 @@ async function attributesAt(browser: Browser, port: number, proto: string, assig
   return named(set, 'connect.sid')?.split('HttpOnly; ')[1]
 }
 
-test("sameSite: 'auto' follows each request too, also after the cookie was stored again", async t => {
+test("with 'auto', a Secure cookie is not renewed without that attribute", async t => {
   const port = await serveDropIn(t, { cluster: oneManager(), rolling: true, ...BOTH_AUTO }, assigning)
   const browser = new Browser(port)
   for (const assign of [{}, { maxAge: 60_000 }, { maxAge: null }]) {
-    t.is(await attributesAt(browser, port, 'http', assign), 'SameSite=Lax')
-    t.is(await attributesAt(browser, port, 'https'), 'Secure; SameSite=None')
+    t.is(await attributesAt(browser, port, 'https', assign), 'Secure; SameSite=None')
+    t.is(await attributesAt(browser, port, 'http', assign), undefined)
   }
+})
+
+test("with 'auto', a write over HTTPS sends the cookie again with Secure, because it may be a login", async t => {
+  const port = await serveDropIn(
+    t,
+    { cluster: oneManager(), ...AUTO },
+    async req => (Object(req.session).user = req.url),
+  )
+  const browser = new Browser(port)
+  await browser.get('/guest', over('http'))
+  t.regex(String(named((await browser.get('/ann', over('https'))).set, 'connect.sid')), /; Secure/)
 })
 
 test("req.session.cookie shows what 'auto' means for this request, and reading it writes nothing", async t => {
   const browser = new Browser(await serveDropIn(t, { cluster: oneManager(), ...BOTH_AUTO }, assigning))
   t.is((await browser.get('/', over('http'))).text, '[false,"lax"]')
-  t.like(await browser.get('/read', over('https')), { text: '[true,"none"]', set: [] })
+  t.like(await browser.get('/read', over('https')), { text: '[true,"lax"]', set: [] })
 })
 
 test("a session keeps what the application has assigned in place of 'auto'", async t => {
@@ -212,13 +228,12 @@ test("a session keeps what the application has assigned in place of 'auto'", asy
   for (const [proto, assign, overHttp, overHttps] of [
     ['https', { secure: false, sameSite: 'lax' }, 'SameSite=Lax', 'SameSite=Lax'],
     ['http', { sameSite: 'strict' }, 'SameSite=Strict', 'Secure; SameSite=Strict'],
-    ['http', { secure: true }, undefined, 'Secure; SameSite=None'],
+    ['http', { secure: true }, undefined, 'Secure; SameSite=Lax'],
   ] as const) {
     const browser = new Browser(port)
     await browser.get('/', over('http'))
     await attributesAt(browser, port, proto, assign)
-    t.is(await attributesAt(browser, port, 'https', { maxAge: 60_000 }), overHttps)
-    t.is(await attributesAt(browser, port, 'http'), overHttp)
+    t.is(await attributesAt(browser, port, 'http', { maxAge: 60_000 }), overHttp)
     t.is(await attributesAt(browser, port, 'https'), overHttps)
   }
 })

@@ -151,13 +151,20 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     return this.#newCookie(this.#cookieOptions(client), client)
   }
 
-  /** The stored attributes, with the values of this request for those that follow it. */
+  /**
+   * With `secure: 'auto'`, a session that began over HTTP gets `Secure` over HTTPS. It never loses it: a browser sends such a
+   * cookie only over HTTPS, so a request that seems insecure has only lost the proxy's header.
+   */
+  #gainsSecure(stored: StoredCookie | undefined, client: Client): boolean {
+    return stored !== undefined && !stored.data.secure && !stored.isNeverSecure && this.#isAutoSecure(client)
+  }
+
   #dataFor(stored: StoredCookie, client: Client): CookieData {
-    const values = this.#automaticValues(this.#cookieOptions(client), client)
-    if (values === undefined) return stored.data
-    const data = { ...stored.data }
-    for (const name in values) if (follows(stored, name)) data[name] = values[name]
-    return data
+    return this.#gainsSecure(stored, client) ? { ...stored.data, secure: true } : stored.data
+  }
+
+  #isAutoSecure(client: Client): boolean {
+    return client.isSecure && this.#cookieOptions(client)?.secure === 'auto'
   }
 
   /** Whether a session was stored with only the rest of its cookie's lifetime, as those of connect-redis are. */
@@ -178,19 +185,18 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     const { data, originalMaxAge } = restoredCookie(sessions.manager, cookie.data, 0)
     const lifetimeMs = originalMaxAge || null
     const aheadMs = sessions.manager.wallMs() - sessions.manager.clusterMs()
-    const values = this.#automaticValues(this.#cookieOptions(client), client)
-    // If the application has assigned another value, the session keeps that.
-    const automatic = values && Object.keys(values).filter(name => follows(stored, name) && data[name] === values[name])
+    const isNeverSecure = data.secure === false && (stored?.isNeverSecure ?? this.#isAutoSecure(client))
     setIdleTimeout(session, lifetimeMs, this.options, sessions)
-    storeCookie(session, onSharedClock({ data, lifetimeMs, ...(automatic && { automatic }) }, aheadMs))
+    storeCookie(session, onSharedClock({ data, lifetimeMs, ...(isNeverSecure && { isNeverSecure }) }, aheadMs))
     return true
   }
 
   /** `change`: what the request has written. */
-  override wishFor(session: Session, _sent: SentCookies, _client: Client, change?: 'cookie' | 'data'): CookieWish {
+  override wishFor(session: Session, _sent: SentCookies, client: Client, change?: 'cookie' | 'data'): CookieWish {
     if (session.isInvalidated) return 'none'
-    const renews = this.options.rolling || change === 'cookie' || (change === 'data' && this.#hasExpiry(session))
-    return renews ? 'renew' : 'keep'
+    const isOutdated =
+      change === 'data' && (this.#hasExpiry(session) || this.#gainsSecure(storedCookieOf(session), client))
+    return this.options.rolling || change === 'cookie' || isOutdated ? 'renew' : 'keep'
   }
 
   protected override issue(
@@ -246,34 +252,17 @@ export class ExpressGate extends SessionGate<IncomingMessage> {
     return typeof cookie === 'function' ? this.#chosen.get(request) : cookie
   }
 
-  #newCookie(options: CookieOptions | undefined, client: Connection): Cookie {
-    return Object.assign(new Cookie(this.sessions.manager, options), this.#automaticValues(options, client))
-  }
-
-  /** What the options that are `auto` mean for this request. Undefined if there are none. */
-  #automaticValues(options: CookieOptions | undefined, client: Connection): CookieData | undefined {
-    if (options?.secure !== 'auto' && options?.sameSite !== 'auto') return undefined
-    const { isSecure, request } = client
-    return {
-      ...(options.secure === 'auto' && { secure: isSecure }),
-      ...(options.sameSite === 'auto' && {
-        sameSite: isSecure && request && this.#isTrusted(request) ? 'none' : 'lax',
-      }),
-    }
+  #newCookie(options: CookieOptions | undefined, { isSecure, request }: Connection): Cookie {
+    const cookie = new Cookie(this.sessions.manager, options)
+    if (cookie.secure === 'auto') cookie.secure = isSecure
+    if (cookie.sameSite === 'auto') cookie.sameSite = isSecure && request && this.#isTrusted(request) ? 'none' : 'lax'
+    return cookie
   }
 
   /** `SameSite=None` admits other sites, so it needs express-session's trust in the proxy. */
   #isTrusted(request: IncomingMessage): boolean {
     return this.options.proxy === true || isEncrypted(request) || (request as Request).secure === true
   }
-}
-
-/**
- * Whether an attribute follows each request if its option is `auto`. A cookie that express-session has stored does not tell which
- * values the application has assigned. So it only gains `Secure`, and never loses a protection.
- */
-function follows(stored: StoredCookie | undefined, name: string): boolean {
-  return stored === undefined || (stored.automatic?.includes(name) ?? (name === 'secure' && !stored.data.secure))
 }
 
 /** The attributes that the cookie of a sign-on takes from the session cookie, in the words of `clusterSession`. */

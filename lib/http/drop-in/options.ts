@@ -58,10 +58,10 @@ const RULES = {
 const OWN_NAMES = ['genid', 'key', 'maxInactiveInterval', 'migrate', 'prefix', 'proxy', 'resave', 'ttl', 'unset']
 const NAMES = [...SESSION_OPTION_NAMES, ...OWN_NAMES]
 
-/** The names that express-session, its types or the package `cookie` know. The last three have no effect, as in express-session. */
+/** The names that express-session, its types or the package `cookie` know. `_expires` is a field of its class `Cookie`. */
 const COOKIE_NAMES = [
   ...['domain', 'expires', 'httpOnly', 'maxAge', 'originalMaxAge', 'partitioned', 'path', 'priority', 'sameSite'],
-  ...['secure', 'decode', 'encode', 'signed'],
+  ...['secure', '_expires', 'decode', 'encode', 'signed'],
 ]
 
 /** Throws an InvalidOptionError if the option `cookie`, or the result of its function, has an unknown name. */

@@ -27,12 +27,12 @@ export function storedCookieOf(view: Session): StoredCookie | undefined {
   if (known !== undefined) return known
   if (lastCookie !== undefined && sameBytes(lastCookie.bytes, bytes)) return lastCookie.cookie
   try {
-    const { data, lifetimeMs, endsAtMs, automatic } = OWN_CODEC.decode(bytes) as StoredCookie
+    const { data, lifetimeMs, endsAtMs, isNeverSecure } = OWN_CODEC.decode(bytes) as StoredCookie
     const cookie = {
       data: { ...data },
       lifetimeMs: typeof lifetimeMs === 'number' ? lifetimeMs : null,
       ...(typeof endsAtMs === 'number' ? { endsAtMs } : {}),
-      ...(Array.isArray(automatic) ? { automatic } : {}),
+      ...(isNeverSecure === true ? { isNeverSecure } : {}),
     }
     lastCookie = { bytes, cookie }
     decoded.set(bytes, cookie)

@@ -13,11 +13,8 @@ export interface StoredCookie {
   readonly lifetimeMs: number | null
   /** When the cookie expires, by the clock that all members share. Only if an access to the session moves the expiry. */
   readonly endsAtMs?: number
-  /**
-   * The attributes that follow each request, because their option is `auto`. `data` has their values in the request that wrote it,
-   * because other libraries read that too.
-   */
-  readonly automatic?: readonly string[]
+  /** Set if the application has assigned `secure: false` over HTTPS, in place of the option `auto`. */
+  readonly isNeverSecure?: true
 }
 
 /**

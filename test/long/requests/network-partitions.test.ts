@@ -1,8 +1,12 @@
 import test from 'ava'
-import type { SessionsOptions } from '../../../lib/index.js'
-import { Browser } from '../../conformance/adapter-suite.js'
+import expressSession from 'express-session'
+import { TribelineStore } from '../../../lib/http/express.js'
+import type { Cluster, SessionsOptions } from '../../../lib/index.js'
+import { Browser, secret } from '../../conformance/adapter-suite.js'
+import { adapters } from '../../conformance/adapters.js'
+import { call, type Handler, serveDropIn, serveWith } from '../../conformance/drop-in.js'
 import { cartAt, frontEnds, frontEndsWithHelperCookies } from '../../conformance/front-ends.js'
-import { EMBEDDED } from '../../conformance/set-ups.js'
+import { EMBEDDED, EXTERNAL } from '../../conformance/set-ups.js'
 import { sampleOf } from '../../helpers/seed.js'
 import type { Jar } from '../../simulation/http/memory-http.js'
 import { type Extras, Shops } from '../../simulation/http/shops.js'
@@ -49,12 +53,53 @@ for (const frontEnd of sampleOf(frontEnds)) {
     const cart = (path?: string) => group.settled(cartAt(browser, port, path))
     t.is(await cart('/?cart=tea'), 'tea')
     group.isolate(group.web[2])
-    const failed = frontEnd.breaks ? 'broken' : '503'
-    t.deepEqual([await cart('/?cart=milk'), await cart()], [failed, 'milk'])
+    t.deepEqual([await cart('/?cart=milk'), await cart()], ['503', 'milk'])
     await group.elapse(10_000)
-    t.deepEqual([await cart('/?cart=jam'), await cart('/logout')], [failed, '503'])
+    t.deepEqual([await cart('/?cart=jam'), await cart('/logout')], ['503', '503'])
   })
 }
+
+test.serial(
+  "with onShortfall: 'throw', a handler that calls save gets the error, and chooses the response",
+  async t => {
+    const group = await DELTA.start(t, { sessions: { onShortfall: 'throw' } })
+    const cluster = group.web[2]
+    const saving: Handler = async req => {
+      Object.assign(req.session, { cart: 'tea' })
+      return await call(req.session, 'save')
+    }
+    const store = new TribelineStore({ cluster })
+    const theirs = expressSession({ secret, store, resave: false, saveUninitialized: false })
+    group.isolate(cluster)
+    for (const port of [await serveDropIn(t, { cluster }, saving), await serveWith(t, theirs, saving)])
+      t.like(await group.settled(new Browser(port).get('/')), {
+        status: 200,
+        text: '"Not acknowledged by a (timeout), b (timeout)"',
+      })
+  },
+)
+
+test.serial('with a database, a cut between the members refuses no user of single sign-on', async t => {
+  const group = await EXTERNAL[0]!.start(t)
+  const serve = (cluster: Cluster): Promise<number> =>
+    adapters[0]!.serve(t, { cluster, secret, signOn: true }, async ({ url, session }) => {
+      if (url === '/login') await session.login('ann')
+      return String(session.principal)
+    })
+  const [a, b, c] = group.web
+  const [first, second] = [await serve(a), await serve(c)]
+  for (const other of [a, b])
+    for (const [from, to] of [
+      [other, c],
+      [c, other],
+    ] as const)
+      group.delay(from, to, 10 * MINUTE_MS)
+  await group.elapse(15_000)
+  t.deepEqual(c.members, [])
+  const browser = new Browser(first)
+  await group.settled(browser.get('/login'))
+  t.like(await group.settled(browser.at(second, '/')), { status: 200, text: 'ann' })
+})
 
 for (const manager of MANAGERS) {
   test.serial(`${manager}: the refusal comes quickly, and ends after ten minutes`, async t => {

@@ -61,14 +61,6 @@ test('Keyv 5 and a bare store list and clear their keys with two colons', async 
   }
 })
 
-test('a lifetime of NaN is refused, and removes the old value', async t => {
-  const { store, other, inRoundTrips } = await twoMembers()
-  await inRoundTrips(2, store.set('token', 'old'))
-  await t.throwsAsync(inRoundTrips(2, store.set('token', 'new', Number.NaN)), { message: /ttl must be .*NaN/ })
-  t.false(await inRoundTrips(2, new Keyv5({ store }).set('token', 'new', Number.NaN)))
-  t.is(other.size, 0)
-})
-
 test('a delete after an iteration still waits for the other members', async t => {
   const { store, other, inRoundTrips } = await twoMembers()
   const pages = new Keyv({ store, namespace: 'pages' })

@@ -81,8 +81,8 @@ export class RequestWrites {
     return session?.key === undefined || this.#deps.sessions.isWritable(session)
   }
 
-  /** Counts a write, and has the response wait until it is acknowledged. Returns the receipt. */
-  add(written: Receipt): Receipt {
+  /** Counts a write, and has the response wait until it is acknowledged. Returns the receipt. `isSave`: the handler gets a shortfall, and decides. */
+  add(written: Receipt, isSave = false): Receipt {
     if (written === undefined) return undefined
     this.#count()
     if (isAtOnce(written)) return written
@@ -90,7 +90,7 @@ export class RequestWrites {
     const receipt = afterLateWrite === undefined ? written : followedBy(written, afterLateWrite)
     this.awaitToo(
       receipt.catch(error => {
-        if (error instanceof SendError) this.#isUnconfirmed = true
+        if (error instanceof SendError) this.#isUnconfirmed ||= !isSave
         else if (isTemporary(error)) this.#lostBy ??= error
       }),
     )
@@ -108,9 +108,9 @@ export class RequestWrites {
   }
 
   /** Writes for the application. A temporary failure is not thrown into its handler. It is a lost write like any other. */
-  run(write: () => Receipt): Receipt {
+  run(write: () => Receipt, isSave = false): Receipt {
     try {
-      return this.add(write())
+      return this.add(write(), isSave)
     } catch (error) {
       if (!isTemporary(error) || error instanceof SessionOvertakenError) throw error
       return this.add(Promise.reject(error))
@@ -118,13 +118,13 @@ export class RequestWrites {
   }
 
   /** As {@link run}, as soon as the session can be written. It does not wait otherwise, because `login()` may not be awaited. */
-  runWhenFresh(session: Session, write: () => Receipt): Promise<SendReceipt | undefined> {
+  runWhenFresh(session: Session, write: () => Receipt, isSave = false): Promise<SendReceipt | undefined> {
     const { sessions } = this.#deps
     return runWhenFresh(
       () => sessions.isWritable(session),
       () => sessions.waitForWritable(session),
       isWritable => {
-        if (isWritable) return this.run(write)
+        if (isWritable) return this.run(write, isSave)
         this.#hasGivenUp = true
         return this.add(Promise.reject(pausedTooOften()))
       },

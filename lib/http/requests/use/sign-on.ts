@@ -70,7 +70,7 @@ export class SignOnGate {
   /** Whether the sign-on exists or may still arrive. */
   #isLive(text: string): boolean {
     const [id = '', token = ''] = text.split('~')
-    return this.users.signedOn(id) !== undefined || this.missing.isExpected(token)
+    return this.users.signedOn(id) !== undefined || this.sessions.whereabouts(token) === 'coming'
   }
 
   issue(id: string, session: Session, secure: boolean): string {
@@ -108,7 +108,7 @@ export class SignOnVisit {
   whenArrived(client: WaitingClient): Promise<boolean> | undefined {
     const { sessions, missing } = this.#gate
     const { sent } = this
-    if (sent === undefined || !missing.isExpected(sent.token)) return undefined
+    if (sent === undefined || sessions.whereabouts(sent.token) !== 'coming') return undefined
     this.#isLate = true
     return Promise.resolve(missing.waitFor(sent.token, client)).then(() => {
       this.#isLate = sessions.whereabouts(sent.token) !== 'here'
@@ -199,7 +199,7 @@ export class SignOnVisit {
   /** Whether the sign-on is of a server that shares only the database with this one. */
   #isOutside({ token }: SentSignOn): boolean {
     const { users, sessions } = this.#gate
-    return users.confirmSignOn !== undefined && sessions.whereabouts(token) === 'missing'
+    return users.confirmSignOn !== undefined && ['missing', 'out of reach'].includes(sessions.whereabouts(token))
   }
 
   /** Whether the sign-on has ended. If it is only unknown here, it may still exist at another member. */
