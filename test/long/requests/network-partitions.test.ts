@@ -79,6 +79,21 @@ test.serial(
   },
 )
 
+test.serial(
+  "with onShortfall: 'throw', the empty session of a new visitor breaks no response of express-session",
+  async t => {
+    const group = await DELTA.start(t, { sessions: { onShortfall: 'throw' } })
+    const store = new TribelineStore({ cluster: group.web[2] })
+    const port = await serveWith(
+      t,
+      expressSession({ secret, store, resave: false, saveUninitialized: true }),
+      async () => 'page',
+    )
+    group.isolate(group.web[2])
+    t.like(await group.settled(new Browser(port).get('/')), { status: 200, text: '"page"' })
+  },
+)
+
 test.serial('with a database, a cut between the members refuses no user of single sign-on', async t => {
   const group = await EXTERNAL[0]!.start(t)
   const serve = (cluster: Cluster): Promise<number> =>
