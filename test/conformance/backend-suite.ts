@@ -188,6 +188,12 @@ export function backendSuite(test: Register, setUp: SetUp): void {
       t.deepEqual(await carts('/?seen=1'), expected)
       if (kind === 'backup') {
         await group.elapse(65_000)
+        t.deepEqual(
+          await carts('/', copyOf),
+          ['503', 'none', 'old'],
+          'a cookie that names a write is refused for longer',
+        )
+        await group.elapse(540_000)
         t.deepEqual(await carts('/', copyOf), ['none', 'old'])
       }
       group.heal()
