@@ -139,7 +139,7 @@ test('stale requests that write all the same: what they lacked is still asked fo
   }
 })
 
-test('the only writer of a write is gone: told once, and nobody waits for it again', async t => {
+test('the only writer of a write is gone: refused until its host is back, then told once, and nobody waits for it again', async t => {
   for (const seed of seeds(6)) {
     const faults: ChannelFaults = { drop: 0, duplicate: 0, delay: 0, fullQueue: 0 }
     const tour = new Tour(seed, faults)
@@ -151,6 +151,8 @@ test('the only writer of a write is gone: told once, and nobody waits for it aga
     tour.sim.crash('a', { powerLoss: true })
     tour.sim.heal()
     await tour.sim.runUntil(() => tour.sim.node('b').cluster.members.length === 1, { within: 60_000 })
+    t.is(await tour.visit('b', () => false), REFUSED)
+    await tour.sim.started('a')
     t.deepEqual(await tour.visit('b', () => false), { stale: true, n: 1 })
     t.is(outcomesOf(tour.sim.node('b').cluster.sessions).stale, 1)
     const { waits } = tour.stats
