@@ -49,6 +49,6 @@ export interface MemberStorage {
 export interface SessionStorage {
   /** For `createCluster`. @internal */
   open(clock: Clock): MemberStorage
-  /** Rejects with an InvalidOptionError. Only a member that stores sessions calls it, so a client needs no access to the folder. @internal */
+  /** Rejects with an InvalidOptionError. A client does not call it, and so needs no access to the folder. @internal */
   checkFolder?(): Promise<void>
 }

@@ -81,7 +81,7 @@ export class RequestWrites {
     return session?.key === undefined || this.#deps.sessions.isWritable(session)
   }
 
-  /** Counts a write, and has the response wait until it is acknowledged. Returns the receipt. `isSave`: the handler gets a shortfall, and decides. */
+  /** Counts a write, and has the response wait until it is acknowledged. Returns the receipt. `isSave`: the handler gets a shortfall. */
   add(written: Receipt, isSave = false): Receipt {
     if (written === undefined) return undefined
     this.#count()
